@@ -15,6 +15,16 @@ type Member struct {
 	Authority bool
 	// Admitted is when the cluster joined, in seconds since 1970; 0 if the authority cluster's release did not record it.
 	Admitted int64
+	// Via is set for a cluster that accepts no connections. Gateways then are the addresses of its hubs, with these ports.
+	Via []Tunnel `json:",omitempty"`
+}
+
+// Tunnel is a port of another member, the hub, that leads to a cluster which can only dial out.
+type Tunnel struct {
+	Hub  ClusterName
+	Port uint16
+	// HubGateways are the hub's own addresses, which the cluster dials. DNS names are never resolved here.
+	HubGateways []Gateway `json:",omitempty"`
 }
 
 // Grants tells whether the member may export services of namespace ns.

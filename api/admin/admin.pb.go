@@ -1544,7 +1544,9 @@ type CreateTokenRequest struct {
 	// The only region in which the cluster may join; empty: the cluster chooses.
 	Region string `protobuf:"bytes,5,opt,name=region,proto3" json:"region,omitempty"`
 	// With rejoin: rotate the root CA when the member is back, so that no proxy accepts its previous key.
-	Rotate        bool `protobuf:"varint,6,opt,name=rotate,proto3" json:"rotate,omitempty"`
+	Rotate bool `protobuf:"varint,6,opt,name=rotate,proto3" json:"rotate,omitempty"`
+	// The hubs that carry connections to the cluster, which then needs no gateway address of its own.
+	Via           []string `protobuf:"bytes,7,rep,name=via,proto3" json:"via,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1621,14 +1623,22 @@ func (x *CreateTokenRequest) GetRotate() bool {
 	return false
 }
 
+func (x *CreateTokenRequest) GetVia() []string {
+	if x != nil {
+		return x.Via
+	}
+	return nil
+}
+
 type CreateTokenResponse struct {
 	state       protoimpl.MessageState `protogen:"open.v1"`
 	Token       string                 `protobuf:"bytes,1,opt,name=token,proto3" json:"token,omitempty"`
 	Cluster     string                 `protobuf:"bytes,2,opt,name=cluster,proto3" json:"cluster,omitempty"`
 	ExpiresUnix int64                  `protobuf:"varint,3,opt,name=expires_unix,json=expiresUnix,proto3" json:"expires_unix,omitempty"`
 	// The pinned region. Control planes of earlier releases pin none and leave it empty.
-	Region        string `protobuf:"bytes,4,opt,name=region,proto3" json:"region,omitempty"`
-	Rotate        bool   `protobuf:"varint,5,opt,name=rotate,proto3" json:"rotate,omitempty"` // false from earlier releases, which do not rotate
+	Region        string   `protobuf:"bytes,4,opt,name=region,proto3" json:"region,omitempty"`
+	Rotate        bool     `protobuf:"varint,5,opt,name=rotate,proto3" json:"rotate,omitempty"` // false from earlier releases, which do not rotate
+	Via           []string `protobuf:"bytes,6,rep,name=via,proto3" json:"via,omitempty"`        // empty from earlier releases, which ignore it
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1696,6 +1706,13 @@ func (x *CreateTokenResponse) GetRotate() bool {
 		return x.Rotate
 	}
 	return false
+}
+
+func (x *CreateTokenResponse) GetVia() []string {
+	if x != nil {
+		return x.Via
+	}
+	return nil
 }
 
 type ListTokensRequest struct {
@@ -2316,6 +2333,7 @@ type Cluster struct {
 	Namespaces      []string       `protobuf:"bytes,71,rep,name=namespaces,proto3" json:"namespaces,omitempty"`                       // that it may export; * is all
 	WireVersion     uint32         `protobuf:"varint,72,opt,name=wire_version,json=wireVersion,proto3" json:"wire_version,omitempty"` // of the wire formats that its control plane speaks; 0: it has not said
 	Drained         bool           `protobuf:"varint,73,opt,name=drained,proto3" json:"drained,omitempty"`
+	Via             []string       `protobuf:"bytes,74,rep,name=via,proto3" json:"via,omitempty"` // the hubs that its gateway addresses belong to
 	unknownFields   protoimpl.UnknownFields
 	sizeCache       protoimpl.SizeCache
 }
@@ -2460,6 +2478,13 @@ func (x *Cluster) GetDrained() bool {
 		return x.Drained
 	}
 	return false
+}
+
+func (x *Cluster) GetVia() []string {
+	if x != nil {
+		return x.Via
+	}
+	return nil
 }
 
 // Catalogue is what a cluster exports, as the one that is asked has it.
@@ -5934,7 +5959,7 @@ const file_api_admin_admin_proto_rawDesc = "" +
 	"\x06phases\x18\x03 \x03(\v2\x17.isthmus.admin.v1.PhaseR\x06phases\"+\n" +
 	"\x05Phase\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x0e\n" +
-	"\x02ms\x18\x02 \x01(\x01R\x02ms\"\xb7\x01\n" +
+	"\x02ms\x18\x02 \x01(\x01R\x02ms\"\xc9\x01\n" +
 	"\x12CreateTokenRequest\x12\x18\n" +
 	"\acluster\x18\x01 \x01(\tR\acluster\x12\x1e\n" +
 	"\n" +
@@ -5944,13 +5969,15 @@ const file_api_admin_admin_proto_rawDesc = "" +
 	"ttlSeconds\x12\x16\n" +
 	"\x06rejoin\x18\x04 \x01(\bR\x06rejoin\x12\x16\n" +
 	"\x06region\x18\x05 \x01(\tR\x06region\x12\x16\n" +
-	"\x06rotate\x18\x06 \x01(\bR\x06rotate\"\x98\x01\n" +
+	"\x06rotate\x18\x06 \x01(\bR\x06rotate\x12\x10\n" +
+	"\x03via\x18\a \x03(\tR\x03via\"\xaa\x01\n" +
 	"\x13CreateTokenResponse\x12\x14\n" +
 	"\x05token\x18\x01 \x01(\tR\x05token\x12\x18\n" +
 	"\acluster\x18\x02 \x01(\tR\acluster\x12!\n" +
 	"\fexpires_unix\x18\x03 \x01(\x03R\vexpiresUnix\x12\x16\n" +
 	"\x06region\x18\x04 \x01(\tR\x06region\x12\x16\n" +
-	"\x06rotate\x18\x05 \x01(\bR\x06rotate\"\x13\n" +
+	"\x06rotate\x18\x05 \x01(\bR\x06rotate\x12\x10\n" +
+	"\x03via\x18\x06 \x03(\tR\x03via\"\x13\n" +
 	"\x11ListTokensRequest\"I\n" +
 	"\x12ListTokensResponse\x123\n" +
 	"\x06tokens\x18\x01 \x03(\v2\x1b.isthmus.admin.v1.TokenInfoR\x06tokens\"\xa6\x01\n" +
@@ -5991,7 +6018,7 @@ const file_api_admin_admin_proto_rawDesc = "" +
 	"\n" +
 	"at_unix_ms\x182 \x01(\x03R\batUnixMs\"M\n" +
 	"\x14ListClustersResponse\x125\n" +
-	"\bclusters\x18\x01 \x03(\v2\x19.isthmus.admin.v1.ClusterR\bclusters\"\x98\x04\n" +
+	"\bclusters\x18\x01 \x03(\v2\x19.isthmus.admin.v1.ClusterR\bclusters\"\xaa\x04\n" +
 	"\aCluster\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x12\n" +
 	"\x04role\x18\x02 \x01(\tR\x04role\x12\x14\n" +
@@ -6012,7 +6039,8 @@ const file_api_admin_admin_proto_rawDesc = "" +
 	"namespaces\x18G \x03(\tR\n" +
 	"namespaces\x12!\n" +
 	"\fwire_version\x18H \x01(\rR\vwireVersion\x12\x18\n" +
-	"\adrained\x18I \x01(\bR\adrained\"\x85\x01\n" +
+	"\adrained\x18I \x01(\bR\adrained\x12\x10\n" +
+	"\x03via\x18J \x03(\tR\x03via\"\x85\x01\n" +
 	"\tCatalogue\x12\x1a\n" +
 	"\bservices\x18\x01 \x01(\rR\bservices\x12*\n" +
 	"\x11heard_seconds_ago\x18\x02 \x01(\x01R\x0fheardSecondsAgo\x12\x1a\n" +

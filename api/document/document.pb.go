@@ -839,7 +839,9 @@ type Member struct {
 	// either, then it is intermediate_key. Empty then: the member was away, and has none until it joins again.
 	NextIntermediateKey []byte `protobuf:"bytes,9,opt,name=next_intermediate_key,json=nextIntermediateKey,proto3" json:"next_intermediate_key,omitempty"`
 	// When the member was admitted, in seconds since 1970; 0: not recorded.
-	AdmittedUnix  int64 `protobuf:"varint,10,opt,name=admitted_unix,json=admittedUnix,proto3" json:"admitted_unix,omitempty"`
+	AdmittedUnix int64 `protobuf:"varint,10,opt,name=admitted_unix,json=admittedUnix,proto3" json:"admitted_unix,omitempty"`
+	// The hubs that carry connections to a member that accepts none. Its gateways then are theirs, with these ports.
+	Via           []*Tunnel `protobuf:"bytes,11,rep,name=via,proto3" json:"via,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -944,6 +946,65 @@ func (x *Member) GetAdmittedUnix() int64 {
 	return 0
 }
 
+func (x *Member) GetVia() []*Tunnel {
+	if x != nil {
+		return x.Via
+	}
+	return nil
+}
+
+type Tunnel struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Hub           string                 `protobuf:"bytes,1,opt,name=hub,proto3" json:"hub,omitempty"`
+	Port          uint32                 `protobuf:"varint,2,opt,name=port,proto3" json:"port,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Tunnel) Reset() {
+	*x = Tunnel{}
+	mi := &file_api_document_document_proto_msgTypes[7]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Tunnel) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Tunnel) ProtoMessage() {}
+
+func (x *Tunnel) ProtoReflect() protoreflect.Message {
+	mi := &file_api_document_document_proto_msgTypes[7]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Tunnel.ProtoReflect.Descriptor instead.
+func (*Tunnel) Descriptor() ([]byte, []int) {
+	return file_api_document_document_proto_rawDescGZIP(), []int{7}
+}
+
+func (x *Tunnel) GetHub() string {
+	if x != nil {
+		return x.Hub
+	}
+	return ""
+}
+
+func (x *Tunnel) GetPort() uint32 {
+	if x != nil {
+		return x.Port
+	}
+	return 0
+}
+
 type Gateway struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// IP and port of an east-west gateway, as other clusters reach it.
@@ -954,7 +1015,7 @@ type Gateway struct {
 
 func (x *Gateway) Reset() {
 	*x = Gateway{}
-	mi := &file_api_document_document_proto_msgTypes[7]
+	mi := &file_api_document_document_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -966,7 +1027,7 @@ func (x *Gateway) String() string {
 func (*Gateway) ProtoMessage() {}
 
 func (x *Gateway) ProtoReflect() protoreflect.Message {
-	mi := &file_api_document_document_proto_msgTypes[7]
+	mi := &file_api_document_document_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -979,7 +1040,7 @@ func (x *Gateway) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Gateway.ProtoReflect.Descriptor instead.
 func (*Gateway) Descriptor() ([]byte, []int) {
-	return file_api_document_document_proto_rawDescGZIP(), []int{7}
+	return file_api_document_document_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *Gateway) GetAddress() string {
@@ -1004,7 +1065,7 @@ type BurntName struct {
 
 func (x *BurntName) Reset() {
 	*x = BurntName{}
-	mi := &file_api_document_document_proto_msgTypes[8]
+	mi := &file_api_document_document_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1016,7 +1077,7 @@ func (x *BurntName) String() string {
 func (*BurntName) ProtoMessage() {}
 
 func (x *BurntName) ProtoReflect() protoreflect.Message {
-	mi := &file_api_document_document_proto_msgTypes[8]
+	mi := &file_api_document_document_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1029,7 +1090,7 @@ func (x *BurntName) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BurntName.ProtoReflect.Descriptor instead.
 func (*BurntName) Descriptor() ([]byte, []int) {
-	return file_api_document_document_proto_rawDescGZIP(), []int{8}
+	return file_api_document_document_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *BurntName) GetName() string {
@@ -1154,7 +1215,7 @@ const file_api_document_document_proto_rawDesc = "" +
 	"\n" +
 	"\x06ACTIVE\x10\x01\x12\r\n" +
 	"\tPUBLISHED\x10\x02\x12\v\n" +
-	"\aTAINTED\x10\x03\"\xf0\x02\n" +
+	"\aTAINTED\x10\x03\"\x9f\x03\n" +
 	"\x06Member\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x16\n" +
 	"\x06region\x18\x02 \x01(\tR\x06region\x12 \n" +
@@ -1168,7 +1229,11 @@ const file_api_document_document_proto_rawDesc = "" +
 	"\tdelegates\x18\b \x01(\bR\tdelegates\x122\n" +
 	"\x15next_intermediate_key\x18\t \x01(\fR\x13nextIntermediateKey\x12#\n" +
 	"\radmitted_unix\x18\n" +
-	" \x01(\x03R\fadmittedUnix\"#\n" +
+	" \x01(\x03R\fadmittedUnix\x12-\n" +
+	"\x03via\x18\v \x03(\v2\x1b.isthmus.document.v1.TunnelR\x03via\".\n" +
+	"\x06Tunnel\x12\x10\n" +
+	"\x03hub\x18\x01 \x01(\tR\x03hub\x12\x12\n" +
+	"\x04port\x18\x02 \x01(\rR\x04port\"#\n" +
 	"\aGateway\x12\x18\n" +
 	"\aaddress\x18\x01 \x01(\tR\aaddress\"n\n" +
 	"\tBurntName\x12\x12\n" +
@@ -1191,7 +1256,7 @@ func file_api_document_document_proto_rawDescGZIP() []byte {
 }
 
 var file_api_document_document_proto_enumTypes = make([]protoimpl.EnumInfo, 3)
-var file_api_document_document_proto_msgTypes = make([]protoimpl.MessageInfo, 9)
+var file_api_document_document_proto_msgTypes = make([]protoimpl.MessageInfo, 10)
 var file_api_document_document_proto_goTypes = []any{
 	(Link_Profile)(0),       // 0: isthmus.document.v1.Link.Profile
 	(Rotation_Phase)(0),     // 1: isthmus.document.v1.Rotation.Phase
@@ -1203,29 +1268,31 @@ var file_api_document_document_proto_goTypes = []any{
 	(*Rotation)(nil),        // 7: isthmus.document.v1.Rotation
 	(*Root)(nil),            // 8: isthmus.document.v1.Root
 	(*Member)(nil),          // 9: isthmus.document.v1.Member
-	(*Gateway)(nil),         // 10: isthmus.document.v1.Gateway
-	(*BurntName)(nil),       // 11: isthmus.document.v1.BurntName
-	(*audit.AuditMark)(nil), // 12: isthmus.audit.v1.AuditMark
+	(*Tunnel)(nil),          // 10: isthmus.document.v1.Tunnel
+	(*Gateway)(nil),         // 11: isthmus.document.v1.Gateway
+	(*BurntName)(nil),       // 12: isthmus.document.v1.BurntName
+	(*audit.AuditMark)(nil), // 13: isthmus.audit.v1.AuditMark
 }
 var file_api_document_document_proto_depIdxs = []int32{
 	4,  // 0: isthmus.document.v1.Signed.signatures:type_name -> isthmus.document.v1.Signature
 	8,  // 1: isthmus.document.v1.Document.roots:type_name -> isthmus.document.v1.Root
 	9,  // 2: isthmus.document.v1.Document.members:type_name -> isthmus.document.v1.Member
-	11, // 3: isthmus.document.v1.Document.burnt:type_name -> isthmus.document.v1.BurntName
+	12, // 3: isthmus.document.v1.Document.burnt:type_name -> isthmus.document.v1.BurntName
 	7,  // 4: isthmus.document.v1.Document.rotation:type_name -> isthmus.document.v1.Rotation
-	12, // 5: isthmus.document.v1.Document.audit_head:type_name -> isthmus.audit.v1.AuditMark
+	13, // 5: isthmus.document.v1.Document.audit_head:type_name -> isthmus.audit.v1.AuditMark
 	6,  // 6: isthmus.document.v1.Document.links:type_name -> isthmus.document.v1.Link
-	11, // 7: isthmus.document.v1.Document.lost_keys:type_name -> isthmus.document.v1.BurntName
+	12, // 7: isthmus.document.v1.Document.lost_keys:type_name -> isthmus.document.v1.BurntName
 	0,  // 8: isthmus.document.v1.Link.profile:type_name -> isthmus.document.v1.Link.Profile
 	1,  // 9: isthmus.document.v1.Rotation.pause_after:type_name -> isthmus.document.v1.Rotation.Phase
 	1,  // 10: isthmus.document.v1.Rotation.phase:type_name -> isthmus.document.v1.Rotation.Phase
 	2,  // 11: isthmus.document.v1.Root.state:type_name -> isthmus.document.v1.Root.State
-	10, // 12: isthmus.document.v1.Member.gateways:type_name -> isthmus.document.v1.Gateway
-	13, // [13:13] is the sub-list for method output_type
-	13, // [13:13] is the sub-list for method input_type
-	13, // [13:13] is the sub-list for extension type_name
-	13, // [13:13] is the sub-list for extension extendee
-	0,  // [0:13] is the sub-list for field type_name
+	11, // 12: isthmus.document.v1.Member.gateways:type_name -> isthmus.document.v1.Gateway
+	10, // 13: isthmus.document.v1.Member.via:type_name -> isthmus.document.v1.Tunnel
+	14, // [14:14] is the sub-list for method output_type
+	14, // [14:14] is the sub-list for method input_type
+	14, // [14:14] is the sub-list for extension type_name
+	14, // [14:14] is the sub-list for extension extendee
+	0,  // [0:14] is the sub-list for field type_name
 }
 
 func init() { file_api_document_document_proto_init() }
@@ -1239,7 +1306,7 @@ func file_api_document_document_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_api_document_document_proto_rawDesc), len(file_api_document_document_proto_rawDesc)),
 			NumEnums:      3,
-			NumMessages:   9,
+			NumMessages:   10,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

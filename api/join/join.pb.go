@@ -41,7 +41,9 @@ type Token struct {
 	// For a member that cannot renew its certificates any more: it keeps its place and its data.
 	Rejoin bool `protobuf:"varint,12,opt,name=rejoin,proto3" json:"rejoin,omitempty"`
 	// The authority rotates the root CA after the rejoin. It follows its own record of the token, not this field.
-	Rotate        bool `protobuf:"varint,13,opt,name=rotate,proto3" json:"rotate,omitempty"`
+	Rotate bool `protobuf:"varint,13,opt,name=rotate,proto3" json:"rotate,omitempty"`
+	// The hubs that will carry the cluster, so it needs no address. The authority follows its own record here too.
+	Via           []string `protobuf:"bytes,14,rep,name=via,proto3" json:"via,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -165,6 +167,13 @@ func (x *Token) GetRotate() bool {
 		return x.Rotate
 	}
 	return false
+}
+
+func (x *Token) GetVia() []string {
+	if x != nil {
+		return x.Via
+	}
+	return nil
 }
 
 // AdmitRequest is 4 KiB at most.
@@ -640,7 +649,7 @@ var File_api_join_join_proto protoreflect.FileDescriptor
 
 const file_api_join_join_proto_rawDesc = "" +
 	"\n" +
-	"\x13api/join/join.proto\x12\x0fisthmus.join.v1\x1a\x1bapi/document/document.proto\"\xd9\x02\n" +
+	"\x13api/join/join.proto\x12\x0fisthmus.join.v1\x1a\x1bapi/document/document.proto\"\xeb\x02\n" +
 	"\x05Token\x12\x1e\n" +
 	"\n" +
 	"federation\x18\x01 \x01(\tR\n" +
@@ -659,7 +668,8 @@ const file_api_join_join_proto_rawDesc = "" +
 	"namespaces\x18\v \x03(\tR\n" +
 	"namespaces\x12\x16\n" +
 	"\x06rejoin\x18\f \x01(\bR\x06rejoin\x12\x16\n" +
-	"\x06rotate\x18\r \x01(\bR\x06rotate\"\xbc\x01\n" +
+	"\x06rotate\x18\r \x01(\bR\x06rotate\x12\x10\n" +
+	"\x03via\x18\x0e \x03(\tR\x03via\"\xbc\x01\n" +
 	"\fAdmitRequest\x12\x19\n" +
 	"\btoken_id\x18\x01 \x01(\fR\atokenId\x12\x10\n" +
 	"\x03csr\x18\x02 \x01(\fR\x03csr\x12\x14\n" +

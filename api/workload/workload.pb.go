@@ -206,7 +206,7 @@ func (x PortHealth_State) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use PortHealth_State.Descriptor instead.
 func (PortHealth_State) EnumDescriptor() ([]byte, []int) {
-	return file_api_workload_workload_proto_rawDescGZIP(), []int{11, 0}
+	return file_api_workload_workload_proto_rawDescGZIP(), []int{12, 0}
 }
 
 // Token is handed to a new proxy through an inherited file descriptor. One use, 60 seconds.
@@ -839,7 +839,9 @@ type HealthReport struct {
 	// The latest host that a sidecar could not load on demand, if any.
 	LoadFailure *LoadFailure `protobuf:"bytes,7,opt,name=load_failure,json=loadFailure,proto3" json:"load_failure,omitempty"`
 	// The proxy has IPv6, and a route to each member in its configuration whose gateways have only IPv6 addresses.
-	Ipv6          bool `protobuf:"varint,8,opt,name=ipv6,proto3" json:"ipv6,omitempty"`
+	Ipv6 bool `protobuf:"varint,8,opt,name=ipv6,proto3" json:"ipv6,omitempty"`
+	// Set by the east-west gateways of a hub, and of a cluster that hubs carry.
+	Tunnels       *TunnelReport `protobuf:"bytes,9,opt,name=tunnels,proto3" json:"tunnels,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -930,6 +932,85 @@ func (x *HealthReport) GetIpv6() bool {
 	return false
 }
 
+func (x *HealthReport) GetTunnels() *TunnelReport {
+	if x != nil {
+		return x.Tunnels
+	}
+	return nil
+}
+
+type TunnelReport struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// By each cluster at the other end of a tunnel: why the tunnel is down at this gateway, or "" if it is up.
+	Failures map[string]string `protobuf:"bytes,1,rep,name=failures,proto3" json:"failures,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
+	// On a hub, the IP:PORT at which the other replicas reach this one.
+	Address string `protobuf:"bytes,2,opt,name=address,proto3" json:"address,omitempty"`
+	// Increases when a hub's gateway drains, so other clusters must reconnect to this one.
+	Reconnects uint32 `protobuf:"varint,3,opt,name=reconnects,proto3" json:"reconnects,omitempty"`
+	// On a hub, why it cannot listen at a member's port. Empty if it can.
+	ListenFailure string `protobuf:"bytes,4,opt,name=listen_failure,json=listenFailure,proto3" json:"listen_failure,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *TunnelReport) Reset() {
+	*x = TunnelReport{}
+	mi := &file_api_workload_workload_proto_msgTypes[9]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *TunnelReport) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*TunnelReport) ProtoMessage() {}
+
+func (x *TunnelReport) ProtoReflect() protoreflect.Message {
+	mi := &file_api_workload_workload_proto_msgTypes[9]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use TunnelReport.ProtoReflect.Descriptor instead.
+func (*TunnelReport) Descriptor() ([]byte, []int) {
+	return file_api_workload_workload_proto_rawDescGZIP(), []int{9}
+}
+
+func (x *TunnelReport) GetFailures() map[string]string {
+	if x != nil {
+		return x.Failures
+	}
+	return nil
+}
+
+func (x *TunnelReport) GetAddress() string {
+	if x != nil {
+		return x.Address
+	}
+	return ""
+}
+
+func (x *TunnelReport) GetReconnects() uint32 {
+	if x != nil {
+		return x.Reconnects
+	}
+	return 0
+}
+
+func (x *TunnelReport) GetListenFailure() string {
+	if x != nil {
+		return x.ListenFailure
+	}
+	return ""
+}
+
 // LoadFailure describes a DNS query or a connection that failed because its host was not loaded in time.
 type LoadFailure struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -942,7 +1023,7 @@ type LoadFailure struct {
 
 func (x *LoadFailure) Reset() {
 	*x = LoadFailure{}
-	mi := &file_api_workload_workload_proto_msgTypes[9]
+	mi := &file_api_workload_workload_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -954,7 +1035,7 @@ func (x *LoadFailure) String() string {
 func (*LoadFailure) ProtoMessage() {}
 
 func (x *LoadFailure) ProtoReflect() protoreflect.Message {
-	mi := &file_api_workload_workload_proto_msgTypes[9]
+	mi := &file_api_workload_workload_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -967,7 +1048,7 @@ func (x *LoadFailure) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LoadFailure.ProtoReflect.Descriptor instead.
 func (*LoadFailure) Descriptor() ([]byte, []int) {
-	return file_api_workload_workload_proto_rawDescGZIP(), []int{9}
+	return file_api_workload_workload_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *LoadFailure) GetTarget() string {
@@ -1011,7 +1092,7 @@ type Secrets struct {
 
 func (x *Secrets) Reset() {
 	*x = Secrets{}
-	mi := &file_api_workload_workload_proto_msgTypes[10]
+	mi := &file_api_workload_workload_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1023,7 +1104,7 @@ func (x *Secrets) String() string {
 func (*Secrets) ProtoMessage() {}
 
 func (x *Secrets) ProtoReflect() protoreflect.Message {
-	mi := &file_api_workload_workload_proto_msgTypes[10]
+	mi := &file_api_workload_workload_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1036,7 +1117,7 @@ func (x *Secrets) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Secrets.ProtoReflect.Descriptor instead.
 func (*Secrets) Descriptor() ([]byte, []int) {
-	return file_api_workload_workload_proto_rawDescGZIP(), []int{10}
+	return file_api_workload_workload_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *Secrets) GetAnchors() []byte {
@@ -1086,7 +1167,7 @@ type PortHealth struct {
 
 func (x *PortHealth) Reset() {
 	*x = PortHealth{}
-	mi := &file_api_workload_workload_proto_msgTypes[11]
+	mi := &file_api_workload_workload_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1098,7 +1179,7 @@ func (x *PortHealth) String() string {
 func (*PortHealth) ProtoMessage() {}
 
 func (x *PortHealth) ProtoReflect() protoreflect.Message {
-	mi := &file_api_workload_workload_proto_msgTypes[11]
+	mi := &file_api_workload_workload_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1111,7 +1192,7 @@ func (x *PortHealth) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PortHealth.ProtoReflect.Descriptor instead.
 func (*PortHealth) Descriptor() ([]byte, []int) {
-	return file_api_workload_workload_proto_rawDescGZIP(), []int{11}
+	return file_api_workload_workload_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *PortHealth) GetPort() uint32 {
@@ -1149,13 +1230,15 @@ type HealthAck struct {
 	Unrecorded string `protobuf:"bytes,5,opt,name=unrecorded,proto3" json:"unrecorded,omitempty"`
 	// To an east-west gateway that drains: close the listener, so that clients try another of the cluster's gateway addresses.
 	StopAccepting bool `protobuf:"varint,6,opt,name=stop_accepting,json=stopAccepting,proto3" json:"stop_accepting,omitempty"`
+	// To a hub's east-west gateway: the TunnelReport.address of every replica, with commas. Empty if they are not known yet.
+	Replicas      string `protobuf:"bytes,7,opt,name=replicas,proto3" json:"replicas,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *HealthAck) Reset() {
 	*x = HealthAck{}
-	mi := &file_api_workload_workload_proto_msgTypes[12]
+	mi := &file_api_workload_workload_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1167,7 +1250,7 @@ func (x *HealthAck) String() string {
 func (*HealthAck) ProtoMessage() {}
 
 func (x *HealthAck) ProtoReflect() protoreflect.Message {
-	mi := &file_api_workload_workload_proto_msgTypes[12]
+	mi := &file_api_workload_workload_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1180,7 +1263,7 @@ func (x *HealthAck) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HealthAck.ProtoReflect.Descriptor instead.
 func (*HealthAck) Descriptor() ([]byte, []int) {
-	return file_api_workload_workload_proto_rawDescGZIP(), []int{12}
+	return file_api_workload_workload_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *HealthAck) GetDrain() bool {
@@ -1225,6 +1308,13 @@ func (x *HealthAck) GetStopAccepting() bool {
 	return false
 }
 
+func (x *HealthAck) GetReplicas() string {
+	if x != nil {
+		return x.Replicas
+	}
+	return ""
+}
+
 // Question is what a control plane asks an agent about its Envoy: one at a time on a stream, the next one when the last
 // part of the answer is there.
 type Question struct {
@@ -1243,7 +1333,7 @@ type Question struct {
 
 func (x *Question) Reset() {
 	*x = Question{}
-	mi := &file_api_workload_workload_proto_msgTypes[13]
+	mi := &file_api_workload_workload_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1255,7 +1345,7 @@ func (x *Question) String() string {
 func (*Question) ProtoMessage() {}
 
 func (x *Question) ProtoReflect() protoreflect.Message {
-	mi := &file_api_workload_workload_proto_msgTypes[13]
+	mi := &file_api_workload_workload_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1268,7 +1358,7 @@ func (x *Question) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Question.ProtoReflect.Descriptor instead.
 func (*Question) Descriptor() ([]byte, []int) {
-	return file_api_workload_workload_proto_rawDescGZIP(), []int{13}
+	return file_api_workload_workload_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *Question) GetId() uint64 {
@@ -1322,7 +1412,7 @@ type Answer struct {
 
 func (x *Answer) Reset() {
 	*x = Answer{}
-	mi := &file_api_workload_workload_proto_msgTypes[14]
+	mi := &file_api_workload_workload_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1334,7 +1424,7 @@ func (x *Answer) String() string {
 func (*Answer) ProtoMessage() {}
 
 func (x *Answer) ProtoReflect() protoreflect.Message {
-	mi := &file_api_workload_workload_proto_msgTypes[14]
+	mi := &file_api_workload_workload_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1347,7 +1437,7 @@ func (x *Answer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Answer.ProtoReflect.Descriptor instead.
 func (*Answer) Descriptor() ([]byte, []int) {
-	return file_api_workload_workload_proto_rawDescGZIP(), []int{14}
+	return file_api_workload_workload_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *Answer) GetId() uint64 {
@@ -1445,7 +1535,7 @@ const file_api_workload_workload_proto_rawDesc = "" +
 	"\x04port\x18\x03 \x01(\rR\x04port\"C\n" +
 	"\x06Bundle\x12\x14\n" +
 	"\x05roots\x18\x01 \x03(\fR\x05roots\x12#\n" +
-	"\rtrust_domains\x18\x02 \x03(\tR\ftrustDomains\"\xbf\x02\n" +
+	"\rtrust_domains\x18\x02 \x03(\tR\ftrustDomains\"\xfc\x02\n" +
 	"\fHealthReport\x12\x14\n" +
 	"\x05ready\x18\x01 \x01(\bR\x05ready\x12\x18\n" +
 	"\amessage\x18\x02 \x01(\tR\amessage\x125\n" +
@@ -1455,7 +1545,18 @@ const file_api_workload_workload_proto_rawDesc = "" +
 	"\vdrain_round\x18\x06 \x01(\rR\n" +
 	"drainRound\x12C\n" +
 	"\fload_failure\x18\a \x01(\v2 .isthmus.workload.v1.LoadFailureR\vloadFailure\x12\x12\n" +
-	"\x04ipv6\x18\b \x01(\bR\x04ipv6\"Z\n" +
+	"\x04ipv6\x18\b \x01(\bR\x04ipv6\x12;\n" +
+	"\atunnels\x18\t \x01(\v2!.isthmus.workload.v1.TunnelReportR\atunnels\"\xf9\x01\n" +
+	"\fTunnelReport\x12K\n" +
+	"\bfailures\x18\x01 \x03(\v2/.isthmus.workload.v1.TunnelReport.FailuresEntryR\bfailures\x12\x18\n" +
+	"\aaddress\x18\x02 \x01(\tR\aaddress\x12\x1e\n" +
+	"\n" +
+	"reconnects\x18\x03 \x01(\rR\n" +
+	"reconnects\x12%\n" +
+	"\x0elisten_failure\x18\x04 \x01(\tR\rlistenFailure\x1a;\n" +
+	"\rFailuresEntry\x12\x10\n" +
+	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"Z\n" +
 	"\vLoadFailure\x12\x16\n" +
 	"\x06target\x18\x01 \x01(\tR\x06target\x12\x16\n" +
 	"\x06reason\x18\x02 \x01(\tR\x06reason\x12\x1b\n" +
@@ -1477,7 +1578,7 @@ const file_api_workload_workload_proto_rawDesc = "" +
 	"\n" +
 	"STATE_DOWN\x10\x02\x12\x0e\n" +
 	"\n" +
-	"STATE_BUSY\x10\x03\"\xb4\x01\n" +
+	"STATE_BUSY\x10\x03\"\xd0\x01\n" +
 	"\tHealthAck\x12\x14\n" +
 	"\x05drain\x18\x01 \x01(\bR\x05drain\x12\x14\n" +
 	"\x05epoch\x18\x02 \x01(\x04R\x05epoch\x12\x1b\n" +
@@ -1486,7 +1587,8 @@ const file_api_workload_workload_proto_rawDesc = "" +
 	"\n" +
 	"unrecorded\x18\x05 \x01(\tR\n" +
 	"unrecorded\x12%\n" +
-	"\x0estop_accepting\x18\x06 \x01(\bR\rstopAccepting\"\x93\x02\n" +
+	"\x0estop_accepting\x18\x06 \x01(\bR\rstopAccepting\x12\x1a\n" +
+	"\breplicas\x18\a \x01(\tR\breplicas\"\x93\x02\n" +
 	"\bQuestion\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\x126\n" +
 	"\asubject\x18\x02 \x01(\x0e2\x1c.isthmus.workload.v1.SubjectR\asubject\x12A\n" +
@@ -1530,7 +1632,7 @@ func file_api_workload_workload_proto_rawDescGZIP() []byte {
 }
 
 var file_api_workload_workload_proto_enumTypes = make([]protoimpl.EnumInfo, 3)
-var file_api_workload_workload_proto_msgTypes = make([]protoimpl.MessageInfo, 17)
+var file_api_workload_workload_proto_msgTypes = make([]protoimpl.MessageInfo, 19)
 var file_api_workload_workload_proto_goTypes = []any{
 	(Subject)(0),              // 0: isthmus.workload.v1.Subject
 	(IssueRequest_Purpose)(0), // 1: isthmus.workload.v1.IssueRequest.Purpose
@@ -1544,32 +1646,36 @@ var file_api_workload_workload_proto_goTypes = []any{
 	(*ServiceRecord)(nil),     // 9: isthmus.workload.v1.ServiceRecord
 	(*Bundle)(nil),            // 10: isthmus.workload.v1.Bundle
 	(*HealthReport)(nil),      // 11: isthmus.workload.v1.HealthReport
-	(*LoadFailure)(nil),       // 12: isthmus.workload.v1.LoadFailure
-	(*Secrets)(nil),           // 13: isthmus.workload.v1.Secrets
-	(*PortHealth)(nil),        // 14: isthmus.workload.v1.PortHealth
-	(*HealthAck)(nil),         // 15: isthmus.workload.v1.HealthAck
-	(*Question)(nil),          // 16: isthmus.workload.v1.Question
-	(*Answer)(nil),            // 17: isthmus.workload.v1.Answer
-	nil,                       // 18: isthmus.workload.v1.NameTable.AddressesEntry
-	nil,                       // 19: isthmus.workload.v1.Question.LevelsEntry
+	(*TunnelReport)(nil),      // 12: isthmus.workload.v1.TunnelReport
+	(*LoadFailure)(nil),       // 13: isthmus.workload.v1.LoadFailure
+	(*Secrets)(nil),           // 14: isthmus.workload.v1.Secrets
+	(*PortHealth)(nil),        // 15: isthmus.workload.v1.PortHealth
+	(*HealthAck)(nil),         // 16: isthmus.workload.v1.HealthAck
+	(*Question)(nil),          // 17: isthmus.workload.v1.Question
+	(*Answer)(nil),            // 18: isthmus.workload.v1.Answer
+	nil,                       // 19: isthmus.workload.v1.NameTable.AddressesEntry
+	nil,                       // 20: isthmus.workload.v1.TunnelReport.FailuresEntry
+	nil,                       // 21: isthmus.workload.v1.Question.LevelsEntry
 }
 var file_api_workload_workload_proto_depIdxs = []int32{
 	1,  // 0: isthmus.workload.v1.IssueRequest.purpose:type_name -> isthmus.workload.v1.IssueRequest.Purpose
 	6,  // 1: isthmus.workload.v1.IssueResponse.names:type_name -> isthmus.workload.v1.Names
-	18, // 2: isthmus.workload.v1.NameTable.addresses:type_name -> isthmus.workload.v1.NameTable.AddressesEntry
+	19, // 2: isthmus.workload.v1.NameTable.addresses:type_name -> isthmus.workload.v1.NameTable.AddressesEntry
 	8,  // 3: isthmus.workload.v1.NameTable.records:type_name -> isthmus.workload.v1.AddressRecord
 	9,  // 4: isthmus.workload.v1.NameTable.services:type_name -> isthmus.workload.v1.ServiceRecord
-	14, // 5: isthmus.workload.v1.HealthReport.ports:type_name -> isthmus.workload.v1.PortHealth
-	13, // 6: isthmus.workload.v1.HealthReport.secrets:type_name -> isthmus.workload.v1.Secrets
-	12, // 7: isthmus.workload.v1.HealthReport.load_failure:type_name -> isthmus.workload.v1.LoadFailure
-	2,  // 8: isthmus.workload.v1.PortHealth.state:type_name -> isthmus.workload.v1.PortHealth.State
-	0,  // 9: isthmus.workload.v1.Question.subject:type_name -> isthmus.workload.v1.Subject
-	19, // 10: isthmus.workload.v1.Question.levels:type_name -> isthmus.workload.v1.Question.LevelsEntry
-	11, // [11:11] is the sub-list for method output_type
-	11, // [11:11] is the sub-list for method input_type
-	11, // [11:11] is the sub-list for extension type_name
-	11, // [11:11] is the sub-list for extension extendee
-	0,  // [0:11] is the sub-list for field type_name
+	15, // 5: isthmus.workload.v1.HealthReport.ports:type_name -> isthmus.workload.v1.PortHealth
+	14, // 6: isthmus.workload.v1.HealthReport.secrets:type_name -> isthmus.workload.v1.Secrets
+	13, // 7: isthmus.workload.v1.HealthReport.load_failure:type_name -> isthmus.workload.v1.LoadFailure
+	12, // 8: isthmus.workload.v1.HealthReport.tunnels:type_name -> isthmus.workload.v1.TunnelReport
+	20, // 9: isthmus.workload.v1.TunnelReport.failures:type_name -> isthmus.workload.v1.TunnelReport.FailuresEntry
+	2,  // 10: isthmus.workload.v1.PortHealth.state:type_name -> isthmus.workload.v1.PortHealth.State
+	0,  // 11: isthmus.workload.v1.Question.subject:type_name -> isthmus.workload.v1.Subject
+	21, // 12: isthmus.workload.v1.Question.levels:type_name -> isthmus.workload.v1.Question.LevelsEntry
+	13, // [13:13] is the sub-list for method output_type
+	13, // [13:13] is the sub-list for method input_type
+	13, // [13:13] is the sub-list for extension type_name
+	13, // [13:13] is the sub-list for extension extendee
+	0,  // [0:13] is the sub-list for field type_name
 }
 
 func init() { file_api_workload_workload_proto_init() }
@@ -1583,7 +1689,7 @@ func file_api_workload_workload_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_api_workload_workload_proto_rawDesc), len(file_api_workload_workload_proto_rawDesc)),
 			NumEnums:      3,
-			NumMessages:   17,
+			NumMessages:   19,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

@@ -100,6 +100,7 @@ func serve(ctx context.Context, c Config, p platform.Platform) (err error) {
 		}
 	}()
 	serving := r.platform.Serving()
+	serving.Gateway.HubPorts = c.HubPorts
 	server := proxyserver.Config{
 		Socket: c.socket(workloadSocket), Listen: c.Listen, SharedSocket: c.GatewayUser != "", State: r.state, Serving: serving, VerifyGateway: r.platform.VerifyGateway, Log: c.Log,
 		RejectOldProxies: c.RejectOldProxies,

@@ -21,6 +21,7 @@ import (
 	"isthmus.dev/isthmus/internal/hint"
 	"isthmus.dev/isthmus/internal/rootkey"
 	"isthmus.dev/isthmus/internal/transport"
+	"isthmus.dev/isthmus/internal/tunnels"
 	"isthmus.dev/isthmus/mesh"
 )
 
@@ -36,6 +37,8 @@ type Config struct {
 	FederationListen netip.AddrPort
 	// ReplicaListen, if valid, makes this one of several replicas that share Etcd. The others reach it there while it leads.
 	ReplicaListen netip.AddrPort
+	// HubPorts are where this cluster's east-west gateways carry members that can only dial out. The zero value carries none.
+	HubPorts tunnels.Ports
 	// GatewayUser may run an east-west gateway on this machine without a token; empty: only this process's user.
 	GatewayUser string
 	// Ready, if set, is called once the admin API and the server for proxies accept connections.

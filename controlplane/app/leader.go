@@ -34,6 +34,7 @@ import (
 	"isthmus.dev/isthmus/federation/catalog"
 	"isthmus.dev/isthmus/federation/membership"
 	"isthmus.dev/isthmus/federation/peers"
+	"isthmus.dev/isthmus/internal/dataformat"
 	"isthmus.dev/isthmus/internal/health"
 	"isthmus.dev/isthmus/internal/levels"
 	"isthmus.dev/isthmus/mesh"
@@ -110,7 +111,7 @@ func (r *process) lead(ctx context.Context) error {
 	proxies.Activate()
 	return platform.Run(ctx, platform.Elected{}, append(
 		cluster.Parts(platform.ControlPlane{
-			ServeAdmin: api.Serve, MoveGateways: core.Move, Findings: local.Findings.ByObject, Omitted: core.LeftOut, GatewayReady: proxies.Tracker.GatewayReady,
+			ServeAdmin: api.Serve, MoveGateways: core.Move, UseHubs: core.Hubs().Use, Findings: local.Findings.ByObject, Omitted: core.LeftOut, GatewayReady: proxies.Tracker.GatewayReady,
 			Served: proxies.Served, Acknowledged: proxies.Acknowledged,
 			Membership: platform.Membership{Trust: stored.Membership().Trust, Found: federation.InitUnattended, Join: federation.Join},
 		}),
@@ -207,6 +208,7 @@ func newPeers(c Config, cluster platform.Cluster, stored *peers.State, local *ob
 		Dir: c.Dir, Keeper: settings.Keeper, State: stored, Revision: settings.Revision, Advanced: settings.Advanced, Now: c.Now, Log: levels.Of(c.Log, "federation"),
 		Listen: cluster.ListenFederation, Watch: state.Watch, Send: state.Send, Admit: config.Producer, PreviewDrain: drain.For,
 		RootIssuer: c.rootIssuer(settings), RootCertificateLifetime: c.RootCertificateLifetime,
+		HubPorts: c.HubPorts, KeepsTunnels: func(ctx context.Context) error { return settings.RaiseFormat(ctx, dataformat.Tunnels) },
 		ReportChanges: newReporter(local, c.DashboardURL).For,
 		ListClients:   inspection.Member{Snapshot: state.Snapshot, Window: telemetry.Metrics.Window}.ListClients,
 		View: func() (catalog.View, bool) {
@@ -257,7 +259,7 @@ func (r *process) allChecks(cluster platform.Cluster, local *observability.Clust
 		}, checks.HostLoads(p.Tracker.All(), now), p.CheckSPIRE(), checks.Collector(local.Telemetry.Collector), core.Checks(),
 			defaults.Checks(s, cluster.Settings()), clusterdrain.Checks(s), hostcheck.Checks(s), checks.IstioTrust(s, now), cluster.Checks(ctx),
 			enrollment.Checks(ctx), newRestores(local, core).Checks(), local.Membership.CheckRootKeys(), local.Schedule.Checks(now),
-			checks.GatewayIPv6(s.Identity, s.Workloads, p.Tracker.All()),
+			checks.GatewayIPv6(s.Identity, s.Workloads, p.Tracker.All()), checks.Tunnels(s.Trust, r.HubPorts, p.Tracker.Tunnels()),
 			checks.OldProxies(local.Membership.Roster().Current(), r.RejectOldProxies))))
 	}
 }

@@ -9,6 +9,8 @@ import (
 	"sync"
 	"time"
 
+	"google.golang.org/protobuf/proto"
+
 	"isthmus.dev/isthmus/api/workload"
 	"isthmus.dev/isthmus/internal/bell"
 	"isthmus.dev/isthmus/internal/foreign"
@@ -31,6 +33,9 @@ func checkReport(r *workload.HealthReport) error {
 	}
 	if s := r.GetSecrets(); len(s.GetAnchors()) > sha256.Size || len(s.GetSerial()) > maxSerial {
 		return fmt.Errorf("proxy report has a hash of %d bytes and a serial number of %d bytes (limits %d and %d)", len(s.GetAnchors()), len(s.GetSerial()), sha256.Size, maxSerial)
+	}
+	if t := r.GetTunnels(); t != nil && proto.Size(t) > maxTunnelReport {
+		return fmt.Errorf("proxy report has %d bytes about tunnels (limit %d)", proto.Size(t), maxTunnelReport)
 	}
 	s := r.GetSecrets()
 	if n, m := len(s.GetApplication()), len(s.GetBundles()); n > maxClient || m > maxClient {

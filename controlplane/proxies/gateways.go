@@ -36,6 +36,7 @@ type gateways struct {
 
 	mu      sync.Mutex               // guards the following
 	reports map[uint64]gatewayReport // by stream
+	tunnels map[uint64]*workload.TunnelReport
 	state   GatewayState
 }
 

@@ -65,6 +65,7 @@ func (s *session) Report(report *workload.HealthReport) {
 	t, name := s.tracker, s.proxy.Workload()
 	if s.stopWatching != nil {
 		t.gateways.set(s.id, gatewayReportOf(report))
+		t.gateways.setTunnels(s.id, report.GetTunnels())
 	}
 	if t.config.Draining != nil && gatewayReportOf(report).round > 0 {
 		t.config.Draining(s.proxy)
@@ -105,6 +106,7 @@ func (s *session) Close(extra time.Duration) {
 	if s.stopWatching != nil {
 		s.stopWatching()
 		t.gateways.set(s.id, gatewayReport{})
+		t.gateways.setTunnels(s.id, nil)
 	}
 	t.sessions.mu.Lock()
 	defer t.sessions.mu.Unlock()
@@ -127,9 +129,14 @@ func (s *session) Close(extra time.Duration) {
 	}
 }
 
-// watchGateways tells a draining gateway when to stop accepting connections.
+// watchGateways tells a hub's gateway where its replicas are, and a draining gateway when to stop accepting connections.
 func (s *session) watchGateways(ctx context.Context) {
+	var sent string
 	for range s.tracker.WatchGateways(ctx) {
+		if replicas := s.tracker.gateways.replicas(); replicas != sent && replicas != "" {
+			sent = replicas
+			s.order(Order{Replicas: replicas})
+		}
 		if s.tracker.stopsAccepting(s.id) {
 			s.order(Order{StopAccepting: true})
 			return

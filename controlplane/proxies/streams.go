@@ -34,6 +34,8 @@ type Order struct {
 	Unrecorded string
 	// StopAccepting tells a draining east-west gateway to reject new connections.
 	StopAccepting bool
+	// Replicas are the addresses of a hub's east-west gateways, with commas; empty: no news.
+	Replicas string `json:",omitempty"`
 }
 
 // Sink receives a health stream that has opened. It may call order from any goroutine; order does not block.
@@ -162,6 +164,7 @@ func (a *agentStream) setOrder(o Order) {
 	if a.order.StopAccepting = a.order.StopAccepting || o.StopAccepting; o.Unrecorded != "" {
 		a.order.Unrecorded = o.Unrecorded
 	}
+	a.order.Replicas = cmp.Or(o.Replicas, a.order.Replicas)
 	select {
 	case a.ordered <- struct{}{}:
 	default:
@@ -209,6 +212,7 @@ func (s *Streams) sendOrders(ctx context.Context, stream workloadrpc.Health_Repo
 		s.locked(func() { within = max(time.Duration(len(s.open))*spreadEach, leastSpread) })
 		err := stream.Send(&workload.HealthAck{
 			Epoch: basis.Epoch, RootId: basis.Root[:], WithinMs: uint32(within.Milliseconds()), Unrecorded: order.Unrecorded, StopAccepting: order.StopAccepting,
+			Replicas: order.Replicas,
 		})
 		if err != nil {
 			return // Recv fails too

@@ -1,9 +1,7 @@
 package translate
 
 import (
-	"maps"
 	"net/netip"
-	"slices"
 
 	clusterv3 "github.com/envoyproxy/go-control-plane/envoy/config/cluster/v3"
 	corev3 "github.com/envoyproxy/go-control-plane/envoy/config/core/v3"
@@ -14,6 +12,7 @@ import (
 	tcpproxyv3 "github.com/envoyproxy/go-control-plane/envoy/extensions/filters/network/tcp_proxy/v3"
 	typev3 "github.com/envoyproxy/go-control-plane/envoy/type/v3"
 
+	"isthmus.dev/isthmus/internal/tunnels"
 	"isthmus.dev/isthmus/mesh"
 	"isthmus.dev/isthmus/rule/resilience"
 	"isthmus.dev/isthmus/xds"
@@ -32,16 +31,13 @@ func (v *view) gateway(out Resources, tcp bool, o Options) {
 	if !ok {
 		return
 	}
-	ports := map[uint32]bool{}
-	for _, g := range m.Gateways {
-		ports[uint32(g.Address.Port())] = true
+	ports := []uint32{o.GatewayPort}
+	if o.GatewayPort == 0 {
+		ports = tunnels.OwnPorts(m, GatewayPort)
 	}
-	if o.GatewayPort != 0 {
-		ports = map[uint32]bool{o.GatewayPort: true}
-	} else if len(ports) == 0 {
-		ports[GatewayPort] = true
-	}
-	out.add(xds.ListenerType, gatewayListener, v.gatewayListener(m, slices.Sorted(maps.Keys(ports)), tcp, o.HTTP1))
+	listener := v.gatewayListener(m, ports, tcp, o.HTTP1)
+	v.tunnels(out, listener, m, o.HubPorts)
+	out.add(xds.ListenerType, gatewayListener, listener)
 	out.add(xds.ClusterType, federation, federationCluster(o.Federation))
 	out.add(xds.ClusterType, BlackHole, emptyCluster(BlackHole))
 	validation(out, AnchorSecret, v.trust.AnchorPEM) // for the agent: Envoy does not ask for it

@@ -21,7 +21,7 @@
 //	inbound_tcp.go            the inbound filter chains of TCP ports
 //	listener_inbound.go       the inbound listener and the clusters of the application
 //	rbac.go, access.go        who may call: by the lists of exports, and by the policies of this cluster
-//	gateway.go                the whole of an east-west gateway
+//	gateway.go, tunnels.go    the whole of an east-west gateway
 //	edge_*.go                 the edge proxy, for clients and for servers without a sidecar
 //	headless.go               the pods of headless imports
 //	tls.go                    TLS contexts and secrets
@@ -34,6 +34,7 @@ package translate
 import (
 	"google.golang.org/protobuf/proto"
 
+	"isthmus.dev/isthmus/internal/tunnels"
 	"isthmus.dev/isthmus/mesh"
 	"isthmus.dev/isthmus/rule"
 	"isthmus.dev/isthmus/xds"
@@ -45,6 +46,8 @@ type Options struct {
 	Federation string
 	// GatewayPort is where gateways listen; 0: at the ports that the federation document has for them.
 	GatewayPort uint32
+	// HubPorts are where this cluster's gateways carry members that can only dial out.
+	HubPorts tunnels.Ports
 	// HTTP1 is set if this cluster's sidecars accept HTTP/1.1 from other clusters. Package build sets it from the snapshot.
 	HTTP1 bool
 }

@@ -25,6 +25,7 @@ type Member struct {
 	Self            bool       `json:"self"`
 	Health          Health     `json:"health"`
 	Gateways        []string   `json:"gateways"`
+	Via             []string   `json:"via,omitempty"` // the hubs that its gateways belong to
 	LastSeenSeconds float64    `json:"lastSeenSeconds"`
 	RoundTripMs     *float64   `json:"roundTripMs"`
 	DocumentSeq     *uint64    `json:"documentSeq"`
@@ -100,7 +101,7 @@ func FederationOf(document string, s *admin.StatusResponse, members *admin.ListC
 func memberOf(m *admin.Cluster) Member {
 	out := Member{
 		Name: m.GetName(), Role: m.GetRole(), State: m.GetState(), Region: m.GetRegion(), Self: m.GetSelf(), Health: stateHealth(m.GetState()), Gateways: append([]string{}, m.GetGateways()...),
-		LastSeenSeconds: m.GetLastSeenSeconds(), Namespaces: append([]string{}, m.GetNamespaces()...), Pulse: pulseOf(m),
+		LastSeenSeconds: m.GetLastSeenSeconds(), Namespaces: append([]string{}, m.GetNamespaces()...), Pulse: pulseOf(m), Via: m.GetVia(),
 	}
 	if m.GetRoundTripMs() > 0 {
 		out.RoundTripMs = new(m.GetRoundTripMs())

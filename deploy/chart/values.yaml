@@ -335,6 +335,16 @@ gateway:
   # The HOST:PORT addresses that other clusters connect to. If empty, they use the load balancer's address, or the node addresses if `type` is NodePort.
   # @schema {type: [array, string], items: {type: string}}
   addresses: []
+  # The hubs through which other clusters reach this one, if it accepts no inbound connections. The Service then has no load balancer.
+  # Changing it restarts the control plane. See docs/tasks/behind-nat.md.
+  # @schema {type: [array, string], maxItems: 4, items: {type: string, pattern: "^[a-z0-9]([-a-z0-9]{0,61}[a-z0-9])?$"}}
+  via: []
+  # The ports at which this cluster carries members that can only dial out, one each, such as `15500-15509`. The Service exposes all of
+  # them; with NodePort they are also the node ports. Empty carries none. Changing it restarts the control plane.
+  # @schema {pattern: "^([0-9]{4,5}-[0-9]{4,5})?$"}
+  hubPorts: ""
+  # Extra environment variables, as in a container's `env`, such as `HTTPS_PROXY` for the connections to hubs.
+  env: []
   # Turn off the connection limit per source address. Set it if the load balancer hides client addresses.
   # @default false
   noSourceLimit:

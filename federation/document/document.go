@@ -23,6 +23,7 @@ import (
 	pb "isthmus.dev/isthmus/api/document"
 	"isthmus.dev/isthmus/internal/crosscert"
 	"isthmus.dev/isthmus/internal/hint"
+	"isthmus.dev/isthmus/internal/tunnels"
 	"isthmus.dev/isthmus/mesh"
 	"isthmus.dev/isthmus/trust/rotation"
 )
@@ -33,7 +34,7 @@ const (
 	MaxMembers    = 1000
 	maxBurnt      = 10000
 	maxRoots      = 4
-	maxGateways   = 16
+	maxGateways   = tunnels.MaxGateways
 	maxNamespaces = 1000
 	maxSignatures = 8
 	maxSignature  = 256 // bytes; ECDSA on P-384 needs 104
@@ -244,6 +245,7 @@ func (d *Document) encode() ([]byte, error) {
 		for _, g := range m.Gateways {
 			w.Gateways = append(w.Gateways, &pb.Gateway{Address: g.String()})
 		}
+		w.Via = encodeVia(m.Via)
 		out.Members = append(out.Members, w)
 	}
 	for _, b := range d.Burnt {
@@ -324,6 +326,7 @@ func decode(payload []byte) (*Document, error) {
 	if err := d.check(); err != nil {
 		return nil, fmt.Errorf("federation document %s: %w", d.Version, err)
 	}
+	d.followHubs()
 	return d, nil
 }
 
@@ -375,6 +378,9 @@ func decodeMember(m *pb.Member) (Member, error) {
 		addresses = append(addresses, g.GetAddress())
 	}
 	var err error
+	if out.Via, err = decodeVia(m.GetVia()); err != nil {
+		return Member{}, err
+	}
 	out.Gateways, err = ParseGateways(addresses)
 	return out, err
 }
@@ -430,6 +436,9 @@ func (d *Document) check() error {
 		return err
 	}
 	if err := d.checkKeys(); err != nil {
+		return err
+	}
+	if err := d.checkTunnels(); err != nil {
 		return err
 	}
 	return d.checkNames()

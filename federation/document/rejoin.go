@@ -29,8 +29,8 @@ func rejoined(prev *Sealed, m Member, now time.Time) (*Document, error) {
 	if m.Region != "" {
 		member.Region = m.Region
 	}
-	if len(m.Gateways) > 0 {
-		member.Gateways = m.Gateways
+	if len(m.Gateways)+len(m.Via) > 0 {
+		member.Gateways, member.Via = m.Gateways, m.Via
 	}
 	return d, nil
 }

@@ -51,6 +51,7 @@ type Key struct {
 
 // sign seals d with the keys, after the checks a receiver makes.
 func sign(d *Document, keys []Key) (*Sealed, error) {
+	d.followHubs()
 	if err := d.check(); err != nil {
 		return nil, fmt.Errorf("sign federation document %s: %w", d.Version, err)
 	}

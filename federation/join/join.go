@@ -22,10 +22,10 @@ import (
 	pb "isthmus.dev/isthmus/api/join"
 	"isthmus.dev/isthmus/api/rpc/joinrpc"
 	"isthmus.dev/isthmus/federation/document"
-	"isthmus.dev/isthmus/federation/internal/dialout"
 	"isthmus.dev/isthmus/internal/backoff"
 	"isthmus.dev/isthmus/internal/hint"
 	"isthmus.dev/isthmus/internal/hint/wire"
+	"isthmus.dev/isthmus/internal/httpsproxy"
 	"isthmus.dev/isthmus/mesh"
 	"isthmus.dev/isthmus/trust/anchor"
 	"isthmus.dev/isthmus/trust/ca"
@@ -106,7 +106,7 @@ func Join(ctx context.Context, c Config) (*Result, error) {
 		c.Now = time.Now
 	}
 	if c.Dial == nil {
-		c.Dial = dialout.Dial
+		c.Dial = httpsproxy.Dial
 	}
 	began := time.Now()
 	token, err := c.check(c.Now())

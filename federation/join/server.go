@@ -57,6 +57,8 @@ type Admission struct {
 	Region     string
 	Gateways   []mesh.Gateway
 	Namespaces []string
+	// Via replaces Gateways for a cluster that hubs carry.
+	Via []mesh.Tunnel
 	// Rejoin: it is a member, and gets another key.
 	Rejoin bool
 	// WithoutState and Rotate qualify a rejoin: the member has lost its state; its token requests a root CA rotation.
@@ -167,10 +169,14 @@ func (s *Server) admit(ctx context.Context, admitter Admitter, p *proven, r *pb.
 		err := fmt.Errorf("the join token for cluster %q is for region %q, not %q", p.rec.Cluster, pinned, r.Region)
 		return nil, invalid(hint.Wrap(err, "omit --region, or create another token on the authority cluster"))
 	}
+	if len(p.rec.Via) > 0 && len(gateways) > 0 {
+		err := fmt.Errorf("the join token for cluster %q gives it an address at a hub, but the cluster has sent addresses of its own", p.rec.Cluster)
+		return nil, invalid(hint.Wrap(err, "omit --gateway; a control plane of release 0.4.0 or earlier must be upgraded first"))
+	}
 	// The name and the grants are the token's, whatever the request says.
 	a := Admission{
 		Cluster: mesh.ClusterName(p.rec.Cluster), Region: cmp.Or(p.rec.Region, r.Region), Gateways: gateways, Namespaces: p.rec.Namespaces, Rejoin: p.rec.Rejoin, Key: key,
-		Delegates: ca.AsksToDelegate(r.Csr), WithoutState: r.WithoutState, Rotate: p.rec.Rotate,
+		Delegates: ca.AsksToDelegate(r.Csr), WithoutState: r.WithoutState, Rotate: p.rec.Rotate, Via: p.rec.Via,
 	}
 	hash, err := ca.KeyHash(key)
 	if err != nil {

@@ -18,6 +18,7 @@ import (
 	"isthmus.dev/isthmus/federation/audit"
 	"isthmus.dev/isthmus/federation/document"
 	"isthmus.dev/isthmus/internal/hint"
+	"isthmus.dev/isthmus/internal/tunnels"
 	"isthmus.dev/isthmus/mesh"
 	"isthmus.dev/isthmus/trust/store"
 )
@@ -46,6 +47,8 @@ type record struct {
 	Rotate     bool      `json:"rotate,omitempty"`
 	Region     string    `json:"region,omitempty"`
 	Creator    string    `json:"creator,omitempty"`
+
+	Via []mesh.Tunnel `json:"via,omitempty"`
 }
 
 // Info is a token as it is listed.
@@ -57,6 +60,8 @@ type Info struct {
 	State      string // open, used, expired, revoked
 	Region     string // pinned; empty: none
 	Creator    string // the audit.User.Credential that created it, if any
+	// Via are the ports that the token reserves at hubs.
+	Via []mesh.Tunnel
 	// By is who requested the action that [Tokens].Record is called for. It is zero elsewhere.
 	By audit.User
 }
@@ -115,6 +120,8 @@ type Grant struct {
 	Rotate bool
 	// Region pins the cluster's region, which decides locality failover in every member. Empty lets the cluster choose.
 	Region string
+	// Via are the hubs' ports at which other members reach the cluster. It then has no address of its own.
+	Via []mesh.Tunnel
 	// By is who requests the token, for the audit log.
 	By audit.User
 }
@@ -150,6 +157,7 @@ func (t *Tokens) Create(d *document.Document, g Grant) (*pb.Token, error) {
 		Federation: string(d.Federation), Cluster: string(g.Cluster), Authority: string(authority.Name),
 		Term: d.Version.Term, Seq: d.Version.Seq, Id: random(idLen), Secret: random(keyLen),
 		ExpiresUnix: now.Add(g.Life).Unix(), Namespaces: g.Namespaces, Rejoin: g.Rejoin, Rotate: g.Rejoin && g.Rotate,
+		Via: tunnels.Hubs(g.Via),
 	}
 	for _, gw := range authority.Gateways {
 		out.Gateways = append(out.Gateways, gw.String())
@@ -166,7 +174,7 @@ func (t *Tokens) Create(d *document.Document, g Grant) (*pb.Token, error) {
 	r := &record{
 		ID: hex.EncodeToString(out.Id), Key: deriveKey(out.Secret, out.Id), Cluster: out.Cluster,
 		Namespaces: out.Namespaces, Expires: time.Unix(out.ExpiresUnix, 0).UTC(), Rejoin: out.Rejoin, Region: g.Region,
-		Rotate: out.Rotate, Creator: g.By.Credential,
+		Rotate: out.Rotate, Creator: g.By.Credential, Via: g.Via,
 	}
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -239,7 +247,7 @@ func (t *Tokens) List() []Info {
 func (r *record) info(now time.Time) Info {
 	return Info{
 		ID: r.ID, Cluster: mesh.ClusterName(r.Cluster), Namespaces: r.Namespaces, Expires: r.Expires, State: r.state(now), Region: r.Region,
-		Creator: r.Creator,
+		Creator: r.Creator, Via: r.Via,
 	}
 }
 

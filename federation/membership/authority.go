@@ -169,7 +169,7 @@ func (a *Authority) Admit(_ context.Context, adm join.Admission) (*join.Admitted
 			return nil, err
 		}
 		member := document.Member{IntermediateKey: hash, Delegates: adm.Delegates, Member: mesh.Member{
-			Name: adm.Cluster, Region: adm.Region, Gateways: adm.Gateways, Namespaces: adm.Namespaces,
+			Name: adm.Cluster, Region: adm.Region, Gateways: adm.Gateways, Namespaces: adm.Namespaces, Via: adm.Via,
 		}}
 		entry := audit.Entry{Action: audit.Joined, Object: string(adm.Cluster), Actor: string(adm.Cluster)}
 		err = a.recorded(entry, func(prev *document.Sealed, key document.Key) (*document.Sealed, error) {

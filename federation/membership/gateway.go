@@ -3,13 +3,16 @@ package membership
 import (
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
+	"isthmus.dev/isthmus/federation/audit"
 	"isthmus.dev/isthmus/federation/document"
 	"isthmus.dev/isthmus/internal/hint"
+	"isthmus.dev/isthmus/internal/tunnels"
 	"isthmus.dev/isthmus/mesh"
 	"isthmus.dev/isthmus/trust/ca"
 )
@@ -33,6 +36,28 @@ func checkGateways(c mesh.ClusterName, gateways []mesh.Gateway, allowLoopback bo
 // onOneMachine reports whether the authority is itself reached on loopback, so that members may be too.
 func (a *Authority) onOneMachine(d *document.Sealed) bool {
 	return slices.ContainsFunc(d.Authority().Gateways, mesh.Gateway.IsLoopback) || a.m.onLoopback != nil && a.m.onLoopback()
+}
+
+// MoveBehind replaces a member's gateway addresses by ports at hubs. The caller has checked that the hubs offer them.
+func (a *Authority) MoveBehind(c mesh.ClusterName, via []mesh.Tunnel) error {
+	a.m.mu.Lock()
+	defer a.m.mu.Unlock()
+	d := a.m.roster.Current()
+	if d == nil {
+		return Alone()
+	}
+	same := func(a, b mesh.Tunnel) bool { return a.Hub == b.Hub && a.Port == b.Port }
+	if m, ok := d.Member(c); ok && slices.EqualFunc(m.Via, via, same) {
+		return nil
+	}
+	if err := a.checkMoveBudget(c); err != nil {
+		return err
+	}
+	entry := audit.Entry{Action: audit.Moved, Object: string(c), Actor: string(c)}
+	entry.Detail = map[string]string{"via": strings.Join(tunnels.Hubs(via), ",")}
+	return a.recorded(entry, func(prev *document.Sealed, key document.Key) (*document.Sealed, error) {
+		return document.MoveBehind(prev, key, c, via, a.m.now())
+	})
 }
 
 // leastBudgeted keeps the budget for moves from shrinking further beyond about 150 members, which is more than 0.3.0 can

@@ -169,7 +169,7 @@ func (a *Authority) rejoin(adm join.Admission) error {
 	}
 	member := document.Member{IntermediateKey: hash, Member: mesh.Member{Name: adm.Cluster, Region: adm.Region, Gateways: adm.Gateways}}
 	entry := audit.Entry{Action: audit.Joined, Object: string(adm.Cluster), Actor: string(adm.Cluster), Detail: map[string]string{"again": "true"}}
-	member.Delegates = adm.Delegates
+	member.Delegates, member.Via = adm.Delegates, adm.Via
 	if adm.WithoutState {
 		entry.Detail["withoutState"] = "true"
 	}

@@ -115,6 +115,9 @@ func (m transferring) Check(to mesh.ClusterName) error {
 	case len(successor.Gateways) == 0:
 		return refuse("successor_no_gateway", "it has no gateway address, so members could not reach it",
 			fmt.Sprintf("choose another member, or give it an address: isthmus --cluster %s cluster set-gateway HOST:PORT", to))
+	case len(successor.Via) > 0:
+		return refuse("successor_no_gateway", "it is reachable only through a hub, on which every join and renewal would then depend",
+			"choose a member with a gateway address of its own")
 	case recovery == nil || recovery.secret == nil:
 		return refuse(CodeNotHeld, "there is no recovery file that the successor could update",
 			"create a new recovery secret: isthmus trust authority recovery")

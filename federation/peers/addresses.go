@@ -6,12 +6,23 @@ import (
 
 	"isthmus.dev/isthmus/federation/document"
 	"isthmus.dev/isthmus/federation/internal/addresses"
+	"isthmus.dev/isthmus/federation/internal/hubs"
 	"isthmus.dev/isthmus/federation/tunnel"
 	"isthmus.dev/isthmus/mesh"
 )
 
 // Addresses returns the service for the gateway addresses that the federation document does not list.
 func (c *Core) Addresses() *addresses.Service { return c.addresses }
+
+// Hubs returns the service that gives members their ports at hubs.
+func (c *Core) Hubs() *hubs.Service { return c.hubs }
+
+func (c *Core) newHubs() *hubs.Service {
+	return hubs.New(hubs.Config{
+		Membership: c.membership, Ports: c.config.HubPorts, Conn: c.members.Conn, Withdraw: c.addresses.Withdraw,
+		InUse: c.config.KeepsTunnels, Log: c.log,
+	})
+}
 
 func (c *Core) newAddresses(dialer *tunnel.Dialer) *addresses.Service {
 	return addresses.New(addresses.Config{

@@ -34,6 +34,7 @@ import (
 	"isthmus.dev/isthmus/federation/internal/addresses"
 	"isthmus.dev/isthmus/federation/internal/authority"
 	"isthmus.dev/isthmus/federation/internal/checks"
+	"isthmus.dev/isthmus/federation/internal/hubs"
 	"isthmus.dev/isthmus/federation/internal/members"
 	"isthmus.dev/isthmus/federation/internal/reach"
 	"isthmus.dev/isthmus/federation/internal/relay"
@@ -51,6 +52,7 @@ import (
 	"isthmus.dev/isthmus/internal/rpc/changesync"
 	"isthmus.dev/isthmus/internal/rpc/clientsync"
 	"isthmus.dev/isthmus/internal/rpc/drainsync"
+	"isthmus.dev/isthmus/internal/tunnels"
 	"isthmus.dev/isthmus/mesh"
 	"isthmus.dev/isthmus/rule"
 	"isthmus.dev/isthmus/trust/rotation"
@@ -103,6 +105,10 @@ type Config struct {
 	RootCertificateLifetime time.Duration
 	// Peering decides with which members this cluster streams in a large federation.
 	Peering peering.Options
+	// HubPorts are where this cluster carries members that can only dial out. The zero value carries none.
+	HubPorts tunnels.Ports
+	// KeepsTunnels, if set, is called when this cluster is the authority of a federation with such members.
+	KeepsTunnels func(context.Context) error
 	// Calls are what clusters tell each other of calls.
 	Calls Calls
 	Log   *slog.Logger // nil: none
@@ -135,6 +141,7 @@ type Core struct {
 	tunnel     *tunnel.Server
 	gateways   *resolve.Book
 	addresses  *addresses.Service
+	hubs       *hubs.Service
 	believer   *catchup.Believer
 	plan       *streamplan.Plan
 	members    *members.Set
@@ -205,6 +212,7 @@ func New(config Config) (*Core, error) {
 		return nil, err
 	}
 	c.addresses = c.newAddresses(dialer)
+	c.hubs = c.newHubs()
 	c.believer = &catchup.Believer{Trust: m.Trust, Document: m.Roster().Current, Roots: m.Roster().Vouching}
 	c.tunnel, err = tunnel.NewServer(tunnel.Config{
 		Trust: m.Trust, Verifier: m.Verifier, Certificate: certificate, JoinCertificate: m.JoinCertificate,
@@ -335,6 +343,7 @@ func (c *Core) Run(ctx context.Context) error {
 	group.Go(func() error { return c.holdStreams(ctx) })
 	group.Go(func() error { return c.gateways.Run(ctx) })
 	group.Go(func() error { return c.addresses.Run(ctx) })
+	group.Go(func() error { return c.hubs.Run(ctx) })
 	group.Go(func() error { return c.followDocument(ctx) })
 	group.Go(func() error {
 		return c.exporter.run(ctx, c.config.Watch(ctx), c.membership.Renewed(ctx), c.publisher.Known())

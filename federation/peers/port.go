@@ -21,6 +21,7 @@ import (
 	"isthmus.dev/isthmus/internal/rpc/changesync"
 	"isthmus.dev/isthmus/internal/rpc/clientsync"
 	"isthmus.dev/isthmus/internal/rpc/drainsync"
+	"isthmus.dev/isthmus/internal/rpc/hubsync"
 	"isthmus.dev/isthmus/internal/rpc/relaysync"
 	"isthmus.dev/isthmus/internal/rpc/transfersync"
 	"isthmus.dev/isthmus/internal/transport"
@@ -41,6 +42,7 @@ func (c *Core) serve(ctx context.Context, group *errgroup.Group, listener net.Li
 	relaysync.RegisterRelayServer(members, c.relay)
 	transfersync.RegisterSuccessorServer(members, c.transfer.Successor())
 	addresssync.RegisterAddressesServer(members, c.addresses.Server())
+	hubsync.RegisterHubsServer(members, c.hubs.Server())
 	register := join.NewMemberService(join.MemberServiceConfig{
 		Verifier: m.Verifier, Trust: m.Trust, Registrar: c.addresses.Guard(m.Registrar), Log: c.log,
 	})

@@ -6,7 +6,7 @@ import (
 	"fmt"
 	"net/netip"
 
-	"isthmus.dev/isthmus/federation/internal/dialout"
+	"isthmus.dev/isthmus/internal/httpsproxy"
 	"isthmus.dev/isthmus/mesh"
 )
 
@@ -19,7 +19,7 @@ func (b *Book) Resolve(ctx context.Context, g mesh.Gateway) ([]mesh.Gateway, err
 		ctx, cancel := context.WithTimeout(ctx, patience)
 		defer cancel()
 		answer, err := b.config.Lookup(ctx, g.Name)
-		if err != nil && dialout.Proxied(g.String()) {
+		if err != nil && httpsproxy.Proxied(g.String()) {
 			return []mesh.Gateway{g}, nil
 		} else if err != nil {
 			return nil, err
@@ -50,7 +50,7 @@ func (b *Book) Unresolved(member mesh.ClusterName) (out []mesh.Gateway) {
 		return nil
 	}
 	for _, g := range m.Gateways {
-		if err := b.failed[g.Name]; err != nil && !errors.Is(err, errLocal) && len(b.found[g.Name]) == 0 && dialout.Proxied(g.String()) {
+		if err := b.failed[g.Name]; err != nil && !errors.Is(err, errLocal) && len(b.found[g.Name]) == 0 && httpsproxy.Proxied(g.String()) {
 			out = append(out, g)
 		}
 	}

@@ -12,6 +12,7 @@ import (
 
 	"isthmus.dev/isthmus/federation/internal/dialout"
 	"isthmus.dev/isthmus/internal/hint"
+	"isthmus.dev/isthmus/internal/httpsproxy"
 	"isthmus.dev/isthmus/mesh"
 	"isthmus.dev/isthmus/trust/anchor"
 )
@@ -107,7 +108,7 @@ func (d *Dialer) gateway(ctx context.Context, g mesh.Gateway, config *tls.Config
 		if unresolved {
 			resolved = g.String()
 		}
-		raw, err := dialout.ThroughProxy(ctx, g.String(), resolved)
+		raw, err := httpsproxy.ThroughProxy(ctx, g.String(), resolved)
 		if err == nil {
 			if raw, err = d.secure(ctx, raw, config); err == nil {
 				return raw, nil
@@ -116,7 +117,7 @@ func (d *Dialer) gateway(ctx context.Context, g mesh.Gateway, config *tls.Config
 		if unresolved {
 			return nil, err
 		}
-		if !errors.Is(err, dialout.ErrNoProxy) {
+		if !errors.Is(err, httpsproxy.ErrNoProxy) {
 			proxied = err
 		}
 	}

@@ -18,8 +18,12 @@ const Current = 3
 // format Current, so that their clusters can still roll back.
 const KeyReferences = 4
 
+// Tunnels is the format of an authority cluster whose federation has had a member behind a hub. An earlier release would drop
+// the tunnels from the next federation document.
+const Tunnels = 5
+
 // Newest is the highest format that this release reads.
-const Newest = max(Current, KeyReferences)
+const Newest = max(Current, KeyReferences, Tunnels)
 
 // Name is that of the file, key or Secret entry that holds a store's format, as a decimal number.
 const Name = "format"

@@ -2,7 +2,7 @@
 // and Envoy can restart during that time.
 //
 // This package only wires the parts together. They are below proxy/internal: identity, envoy, xdsproxy, health, telemetry,
-// drain, external, ondemand, revocation, suspect, deadport, dualstack and sourcelimit.
+// drain, external, ondemand, revocation, suspect, deadport, dualstack, parking and sourcelimit.
 package agent
 
 import (
@@ -22,6 +22,7 @@ import (
 	"golang.org/x/sync/errgroup"
 	"google.golang.org/grpc"
 
+	"isthmus.dev/isthmus/api/workload"
 	"isthmus.dev/isthmus/internal/hint/wire"
 	"isthmus.dev/isthmus/internal/httpserver"
 	"isthmus.dev/isthmus/internal/levels"
@@ -38,6 +39,7 @@ import (
 	"isthmus.dev/isthmus/proxy/internal/identity"
 	"isthmus.dev/isthmus/proxy/internal/loopback"
 	"isthmus.dev/isthmus/proxy/internal/ondemand"
+	"isthmus.dev/isthmus/proxy/internal/parking"
 	"isthmus.dev/isthmus/proxy/internal/revocation"
 	"isthmus.dev/isthmus/proxy/internal/sourcelimit"
 	"isthmus.dev/isthmus/proxy/internal/suspect"
@@ -68,6 +70,7 @@ type Agent struct {
 	edge        *ondemand.Edge    // idle unless this is an edge proxy
 	loopback    *loopback.Network // nil if the proxy has no loopback connections
 	egress      *loopback.Egress  // nil likewise
+	tunnels     *parking.Service  // idle unless this is an east-west gateway
 	xds         *xdsproxy.Proxy
 	health      *health.Monitor
 	reporter    health.Reporter
@@ -141,21 +144,26 @@ func (a *Agent) wire() error {
 	a.families = dualstack.New(cfg.Kind, cfg.Log)
 	a.suspects = suspect.New(suspect.Config{Marked: cfg.Kind == mesh.Sidecar && !cfg.Unmarked, IPv6: a.families.Dialed, Log: cfg.Log})
 	a.deadPorts = deadport.New(cfg.Log)
+	a.tunnels = parking.New(parking.Config{
+		Identity: a.identity.Current, Verifier: a.identity.Verifier, State: state, Capacity: int(a.envoy.Limits.Connections),
+		NoSourceLimit: cfg.NoSourceLimit, Log: cfg.Log,
+	})
 	a.wireExternal(state)
 	updateIPv6, captured := wireIPv6(cfg)
 	link := &uplink.Link{Dial: a.identity.Dial, Leaf: a.identity.Leaf}
 	a.xds = xdsproxy.New(xdsproxy.Config{
 		Kind: cfg.Kind, StateDir: cfg.StateDir, Identity: a.identity, Envoy: a.envoy, Suspects: a.suspects, Secrets: a.wireSecrets(state), Log: cfg.Log,
 		PortOffset: cfg.PortOffset, Demand: a.wireLoader(), Names: cfg.Names, Subscribers: []func(xds.State){updateIPv6, a.updateExternal, a.application.SetBundles, a.telemetry.Apply},
-		DeadPorts: a.deadPorts, Loopback: a.wireLoopback(), Uplink: link, Families: a.families,
+		DeadPorts: a.deadPorts, Loopback: a.wireLoopback(), Uplink: link, Families: a.families, Tunnels: a.tunnels,
 	})
 	a.health = health.New(health.Config{
 		Kind: cfg.Kind, Probe: cfg.Probe, Kubelet: cfg.Kubelet != "", Envoy: a.envoy.Admin, XDS: a.xds, Loads: a.loader, InUse: a.application.InUse, Log: cfg.Log,
-		Captured: captured, IPv6: a.families,
+		Captured: captured, IPv6: a.families, Tunnels: a.tunnels,
 	})
 	inspector := envoy.Inspector{Admin: a.envoy.Admin, Levels: levels.From(cfg.Log)}
 	a.reporter = health.Reporter{
-		Monitor: a.health, Uplink: link, OnAck: a.identity.Order, Inspect: inspector.Serve,
+		Monitor: a.health, Uplink: link, Inspect: inspector.Serve,
+		OnAck:  func(ack *workload.HealthAck) { a.identity.Order(ack); a.tunnels.Order(ack) },
 		Shared: []health.Stream{a.telemetry.SendMetrics, a.telemetry.SendSignals, a.telemetry.Tap},
 	}
 	if a.secrets != nil {
@@ -201,7 +209,7 @@ func (a *Agent) serve(ctx context.Context) error {
 	}
 	parts := []func(context.Context) error{
 		a.identity.Run, a.envoy.Run, a.telemetry.Run, a.xds.Run, a.health.Run, a.reporter.Run, a.limitSources, a.findSuspects, a.followSecrets,
-		a.loader.Run, a.runExternal, a.deadPorts.Run, a.families.Run, func(ctx context.Context) error { return a.serveAdmin(ctx, admin) },
+		a.loader.Run, a.runExternal, a.deadPorts.Run, a.families.Run, a.tunnels.Run, func(ctx context.Context) error { return a.serveAdmin(ctx, admin) },
 	}
 	for _, server := range []struct {
 		enabled bool

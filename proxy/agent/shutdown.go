@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
+	"sync"
 	"time"
 
 	"isthmus.dev/isthmus/mesh"
@@ -69,7 +70,10 @@ func (a *Agent) finish(ctx context.Context) {
 	draining, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
 	a.health.Drain(draining)
+	var carried sync.WaitGroup
+	carried.Go(func() { a.tunnels.Drain(draining) })
 	load, err := drain.Wait(draining, a.envoy.Admin, policy, reconnect)
+	carried.Wait()
 	if connections := load.Inbound + load.Outbound; errors.Is(err, context.DeadlineExceeded) && load.Requests+connections > 0 {
 		a.cfg.Log.Warn("the drain duration is over, closing what is still open", "drain", a.cfg.Drain, "requests", load.Requests, "connections", connections)
 	}

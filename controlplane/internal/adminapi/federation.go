@@ -20,6 +20,7 @@ import (
 	"isthmus.dev/isthmus/federation/peers"
 	"isthmus.dev/isthmus/internal/backoff"
 	"isthmus.dev/isthmus/internal/hint"
+	"isthmus.dev/isthmus/internal/tunnels"
 	"isthmus.dev/isthmus/internal/version"
 	"isthmus.dev/isthmus/mesh"
 	"isthmus.dev/isthmus/trust/rotation"
@@ -138,14 +139,16 @@ func (o *Federation) CreateToken(ctx context.Context, r *adminpb.CreateTokenRequ
 	if err := o.checkRotate(r); err != nil {
 		return nil, err
 	}
-	token, expires, err := o.membership.CreateToken(join.Grant{
+	token, expires, err := o.Peers.Hubs().CreateToken(ctx, join.Grant{
 		Cluster: mesh.ClusterName(r.GetCluster()), Namespaces: namespaces, Life: time.Duration(r.GetTtlSeconds()) * time.Second,
 		Rejoin: r.GetRejoin(), Rotate: r.GetRotate(), Region: r.GetRegion(), By: audit.UserFrom(ctx),
-	})
+	}, r.GetVia())
 	if err != nil {
 		return nil, err
 	}
-	return &adminpb.CreateTokenResponse{Token: token, Cluster: r.GetCluster(), ExpiresUnix: expires.Unix(), Region: r.GetRegion(), Rotate: r.GetRotate()}, nil
+	return &adminpb.CreateTokenResponse{
+		Token: token, Cluster: r.GetCluster(), ExpiresUnix: expires.Unix(), Region: r.GetRegion(), Rotate: r.GetRotate(), Via: r.GetVia(),
+	}, nil
 }
 
 // catalogues are what each cluster exports, as far as this one has it.
@@ -208,8 +211,10 @@ func (o *Federation) Join(ctx context.Context, r *adminpb.JoinRequest) (*adminpb
 	if err != nil {
 		return nil, err
 	}
-	if request.Gateways, err = o.awaitGateways(ctx, request.Gateways, r.GetNoWait()); err != nil {
-		return nil, err
+	if token, _ := join.Decode(request.Token); len(token.GetVia()) == 0 { // CheckJoin has decoded it
+		if request.Gateways, err = o.awaitGateways(ctx, request.Gateways, r.GetNoWait()); err != nil {
+			return nil, err
+		}
 	}
 	result, err := o.membership.Join(ctx, request)
 	if err != nil {
@@ -315,7 +320,7 @@ func (o *Federation) clusters(trust *mesh.Trust, heard map[mesh.ClusterName]peer
 		c := &adminpb.Cluster{
 			Name: string(m.Name), Role: role(m), Region: m.Region, Gateways: addresses(m), Self: m.Name == trust.Self,
 			State: string(gossip.Ready), DocumentSeq: trust.Seq, Namespaces: m.Namespaces, WireVersion: reports[m.Name].WireVersion,
-			Drained: slices.Contains(drained, string(m.Name)),
+			Drained: slices.Contains(drained, string(m.Name)), Via: tunnels.Hubs(m.Via),
 		}
 		if p, ok := heard[m.Name]; ok && !c.Self {
 			c.State, c.DocumentSeq = string(p.State), p.Said.Seq

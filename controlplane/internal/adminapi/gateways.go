@@ -41,6 +41,12 @@ func (g Gateways) SetGateways(ctx context.Context, r *adminrpc.GatewayAddresses)
 	return &adminrpc.GatewayAddresses{Addresses: addresses}, g.Peers.Move(ctx, addresses)
 }
 
+// UseHubs replaces this cluster's addresses by ports at hubs.
+func (g Gateways) UseHubs(ctx context.Context, r *addressadmin.UseHubsRequest) (*addressadmin.UseHubsResponse, error) {
+	gateways, err := g.Peers.Hubs().Use(ctx, r.GetHubs())
+	return &addressadmin.UseHubsResponse{Addresses: addresses(&mesh.Member{Gateways: gateways})}, err
+}
+
 // GatewayPublication reports whether the authority cluster has accepted this cluster's addresses.
 func (g Gateways) GatewayPublication(context.Context, *addressadmin.GatewayPublicationRequest) (*addressadmin.GatewayPublicationResponse, error) {
 	out := &addressadmin.GatewayPublicationResponse{}

@@ -107,7 +107,7 @@ func (r *replica) Open(ctx context.Context) (platform.Cluster, error) {
 		Client: p.client.Dynamic(), State: state, Namespaces: c.observed.activeNamespaces, Ports: ports,
 		Monitor: c.writes, Log: levels.Of(p.log, "registry"),
 	})
-	c.gateways = gateways{find: p.client.Gateways, leaders: leaders, state: state, monitor: c.writes, log: p.log}
+	c.gateways = gateways{find: p.client.Gateways, via: c.Federation.Via, leaders: leaders, state: state, monitor: c.writes, log: p.log}
 	c.machines = machines{api: p.client, state: state, monitor: c.writes, log: levels.Of(p.log, "registry")}
 	c.declared = &declared{Declaration: c.Federation, secret: p.client.SystemSecret, leaders: leaders, log: levels.Of(p.log, "federation")}
 	return c, c.declared.recall(ctx, p.client.Dynamic())
@@ -173,7 +173,7 @@ func (c *cluster) Parts(cp platform.ControlPlane) []platform.Part {
 		platform.LeaderOnly(func(ctx context.Context) error {
 			return gatewaysecrets.Read(ctx, c.state, secretwatch.InCluster(mesh.SystemNamespace))
 		}),
-		platform.LeaderOnly(func(ctx context.Context) error { return c.follow(ctx, cp.MoveGateways) }),
+		platform.LeaderOnly(func(ctx context.Context) error { return c.follow(ctx, cp) }),
 		platform.LeaderOnly((&statusWriter{
 			api: c.client, objects: c.observed, snapshot: c.state.Snapshot, analyze: cp.Findings, monitor: c.writes, log: c.log,
 		}).run),

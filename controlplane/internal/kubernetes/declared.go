@@ -42,6 +42,8 @@ type Declaration struct {
 	Region        string
 	// JoinTokenSecret names a Secret in the system namespace whose key `token` holds a join token.
 	JoinTokenSecret string
+	// Via names the hubs that carry this cluster, with commas. Unlike the other fields, it changes an existing member.
+	Via string
 }
 
 func (d Declaration) empty() bool { return d.Name == "" && d.Cluster == "" && d.JoinTokenSecret == "" }

@@ -6,11 +6,14 @@ import (
 	"fmt"
 	"io/fs"
 	"log/slog"
+	"slices"
+	"strings"
 	"time"
 
 	"isthmus.dev/isthmus/controlplane/internal/kubernetes/reconcile"
 	"isthmus.dev/isthmus/controlplane/internal/platform"
 	"isthmus.dev/isthmus/internal/hint"
+	"isthmus.dev/isthmus/internal/tunnels"
 	"isthmus.dev/isthmus/mesh"
 	"isthmus.dev/isthmus/trust/store"
 )
@@ -22,10 +25,14 @@ const movedEvery, movedAtLeastEvery = 2 * time.Second, 10 * time.Second
 // gatewaysFile is there when a person has said where the gateways are: then they are there.
 const gatewaysFile = "gateways"
 
+// viaFile is there while the cluster's hubs are those of [Declaration.Via].
+const viaFile = "via"
+
 // gateways finds the addresses of this cluster's east-west gateways.
 type gateways struct {
 	// find reads them from the gateways' Service. pending explains why it has none yet.
 	find    func(context.Context) (addresses []string, pending string, err error)
+	via     string     // Declaration.Via, which replaces the Service's addresses
 	leaders *store.Dir // state that one leader leaves for the next
 	state   platform.State
 	monitor *reconcile.Monitor
@@ -34,7 +41,12 @@ type gateways struct {
 
 // Gateways implements platform.Cluster.
 func (g gateways) Gateways(ctx context.Context, said []string) ([]string, error) {
-	if len(said) > 0 {
+	switch {
+	case g.via != "" && len(said) > 0:
+		return nil, hint.Wrap(hint.Code(errors.New("the Helm value gateway.via gives this cluster its addresses"), "usage"), "remove it first")
+	case g.via != "":
+		return nil, nil // follow sets them
+	case len(said) > 0:
 		return said, g.leaders.Write(gatewaysFile, []byte("said\n"))
 	}
 	if _, err := g.leaders.Read(gatewaysFile); err == nil { // Remove queries the API server, and callers retry often
@@ -54,11 +66,14 @@ func (g gateways) Gateways(ctx context.Context, said []string) ([]string, error)
 }
 
 // follow has the federation know where the Service of the gateways is reached, until ctx ends.
-func (g gateways) follow(ctx context.Context, move func(context.Context, []string) error) error {
+func (g gateways) follow(ctx context.Context, cp platform.ControlPlane) error {
 	pause := movedEvery // owned by the syncs of the only key
 	publish := func(ctx context.Context, _ reconcile.Key) error {
 		if g.state.Snapshot().Trust == nil {
 			return nil
+		}
+		if g.via != "" {
+			return g.useHubs(ctx, cp)
 		}
 		if _, err := g.leaders.Read(gatewaysFile); !errors.Is(err, fs.ErrNotExist) {
 			return err
@@ -69,7 +84,10 @@ func (g gateways) follow(ctx context.Context, move func(context.Context, []strin
 		if err != nil || pending != "" || len(found) == 0 {
 			return err // an address that is missing may be back in a moment
 		}
-		if err := move(ctx, found); err != nil {
+		if keep, err := g.keepsHubs(cp); keep || err != nil {
+			return err
+		}
+		if err := cp.MoveGateways(ctx, found); err != nil {
 			return fmt.Errorf("publish the east-west gateway's address to other clusters: %w", err)
 		}
 		return nil
@@ -81,4 +99,42 @@ func (g gateways) follow(ctx context.Context, move func(context.Context, []strin
 	queue.AddAfter(reconcile.Key{Kind: "Service", Namespace: mesh.SystemNamespace, Name: "isthmus-gateway"}, movedEvery)
 	queue.Run(ctx, nil)
 	return nil
+}
+
+func hubsOf(t *mesh.Trust) []string {
+	if t != nil {
+		if self, ok := t.Member(t.Self); ok {
+			return tunnels.Hubs(self.Via)
+		}
+	}
+	return nil
+}
+
+// useHubs moves the cluster behind the hubs that it declares.
+func (g gateways) useHubs(ctx context.Context, cp platform.ControlPlane) error {
+	_, err := g.leaders.Read(viaFile)
+	if errors.Is(err, fs.ErrNotExist) {
+		err = g.leaders.Write(viaFile, []byte("declared\n"))
+	}
+	if hubs := strings.Split(g.via, ","); err == nil && !slices.Equal(hubsOf(cp.Membership.Trust()), hubs) {
+		_, err = cp.UseHubs(ctx, hubs)
+	}
+	if err != nil {
+		return fmt.Errorf("get an address at the hubs of gateway.via: %w", err)
+	}
+	return nil
+}
+
+// keepsHubs reports whether the cluster is behind hubs that a join token or a command has named. Declared ones end with their
+// declaration.
+func (g gateways) keepsHubs(cp platform.ControlPlane) (bool, error) {
+	behind := len(hubsOf(cp.Membership.Trust())) > 0
+	_, err := g.leaders.Read(viaFile)
+	if errors.Is(err, fs.ErrNotExist) {
+		return behind, nil
+	}
+	if err == nil && !behind {
+		err = g.leaders.Remove(viaFile)
+	}
+	return false, err
 }

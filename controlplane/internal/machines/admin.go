@@ -15,6 +15,7 @@ import (
 	"isthmus.dev/isthmus/controlplane/translate"
 	"isthmus.dev/isthmus/federation/audit"
 	"isthmus.dev/isthmus/internal/transport"
+	"isthmus.dev/isthmus/internal/tunnels"
 	"isthmus.dev/isthmus/mesh"
 )
 
@@ -126,17 +127,11 @@ func (s *Service) address(ctx context.Context, given string) (string, error) {
 	return at.String(), nil
 }
 
-func gatewayPorts(t *mesh.Trust) (ports []uint32) {
+func gatewayPorts(t *mesh.Trust) []uint32 {
 	if self, ok := t.Member(t.Self); ok {
-		for _, g := range self.Gateways {
-			ports = append(ports, uint32(g.Address.Port()))
-		}
+		return tunnels.OwnPorts(self, translate.GatewayPort)
 	}
-	if len(ports) == 0 {
-		return []uint32{translate.GatewayPort}
-	}
-	slices.Sort(ports)
-	return slices.Compact(ports)
+	return []uint32{translate.GatewayPort}
 }
 
 // ListMachineTokens implements adminrpc.MachinesServer.

@@ -112,6 +112,8 @@ type ControlPlane struct {
 	ServeAdmin func(context.Context, net.Listener) error
 	// MoveGateways publishes new addresses of the east-west gateways to the federation.
 	MoveGateways func(ctx context.Context, addresses []string) error
+	// UseHubs replaces them by ports at other members.
+	UseHubs func(ctx context.Context, hubs []string) ([]mesh.Gateway, error)
 	// Findings analyzes a snapshot. The result is shared and must not be modified.
 	Findings func(*world.Snapshot) map[mesh.ObjectName][]mesh.Finding
 	// Omitted returns the findings about services that are not exported or imported as they are, by exporting cluster.

@@ -36,6 +36,8 @@ func (c *cluster) checkGateway(ctx context.Context) []health.Check {
 	case len(self.Gateways) == 0:
 		check.Message = "the federation document lists no gateway address for this cluster, so other clusters cannot reach it"
 		check.Hint = "set one with: isthmus cluster set-gateway HOST:PORT"
+	case len(self.Via) > 0:
+		return nil // the check of the tunnels covers it
 	case c.forwarded.Load() > 0: // an address behind NAT may work for others and not from here
 		check.Status, check.Message = health.OK, "other clusters are connected through the east-west gateway"
 	default:

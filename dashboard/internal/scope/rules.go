@@ -52,7 +52,7 @@ const v1 = "isthmus.admin.v1."
 // rules lists the messages with text that a restricted viewer may receive.
 var rules = map[protoreflect.FullName]rule{
 	v1 + "StatusResponse":      {plain: "cluster federation role region version drained_clusters"},
-	v1 + "Cluster":             {plain: "name role state region"},
+	v1 + "Cluster":             {plain: "name role state region via"},
 	v1 + "Catalogue":           {},
 	v1 + "TrustStatusResponse": {plain: "phase"},
 	v1 + "TrustRotation":       {},

@@ -205,6 +205,8 @@ export interface Member {
   self: boolean
   health: Health
   gateways: string[]
+  /** The hubs that its gateways belong to. */
+  via?: string[]
   lastSeenSeconds: number
   roundTripMs: number | null
   documentSeq: number | null

@@ -26,3 +26,20 @@ Source ranges restrict only their own family, so without an IPv6 range every IPv
 {{- $ranges := join "," (.loadBalancerSourceRanges | default list) | default $annotated | toString }}
 {{- if or .loadBalancerIP (and $ranges (not (contains ":" $ranges))) }}SingleStack{{ else }}PreferDualStack{{ end }}
 {{- end }}
+
+{{/* isthmus.hubPorts has the ports of gateway.hubPorts, as a JSON array. Its argument is the root. */}}
+{{- define "isthmus.hubPorts" -}}
+{{- $ports := list }}
+{{- with .Values.gateway.hubPorts }}
+{{- $first := splitList "-" . | first | atoi }}
+{{- $last := splitList "-" . | last | atoi }}
+{{- if or (lt $first 1024) (gt $last 65535) (lt $last $first) (ge (sub $last $first) 100) }}
+{{- fail (printf "gateway.hubPorts %s is not a range of 1 to 100 ports between 1024 and 65535: use one such as 15500-15509" .) }}
+{{- end }}
+{{- $ports = untilStep $first (add1 $last | int) 1 }}
+{{- if or (has 15020 $ports) (has 15021 $ports) (has 15443 $ports) }}
+{{- fail (printf "gateway.hubPorts %s includes a port of the gateway itself (15020, 15021 or 15443): use a range such as 15500-15509" .) }}
+{{- end }}
+{{- end }}
+{{- toJson $ports }}
+{{- end }}

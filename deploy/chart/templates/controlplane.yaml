@@ -100,6 +100,12 @@ spec:
         {{- end }}
         {{- with include "isthmus.federationArgs" . | trim }}{{ nindent 8 . }}{{ end }}
         {{- if not $onHost }}{{ with include "isthmus.rootKeyArgs" . | trim }}{{ nindent 8 . }}{{ end }}{{ end }}
+        {{- with .Values.gateway.via }}
+        - {{ printf "--via=%s" (join "," .) | quote }}
+        {{- end }}
+        {{- with .Values.gateway.hubPorts }}
+        - --hub-ports={{ . }}
+        {{- end }}
         {{- if .Values.federation.drain }}
         - --drain
         {{- end }}

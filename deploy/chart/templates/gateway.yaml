@@ -1,4 +1,11 @@
 {{- $workload := dict "root" . "name" "gateway" "values" .Values.gateway -}}
+{{- $service := .Values.gateway -}}
+{{- if .Values.gateway.via -}}
+{{- if or .Values.gateway.addresses .Values.gateway.hubPorts -}}
+{{- fail "gateway.via is for a cluster that accepts no connections: remove it, or remove gateway.addresses and gateway.hubPorts" -}}
+{{- end -}}
+{{- $service = dict "type" "ClusterIP" -}}
+{{- end -}}
 # The east-west gateway: the only entry point for other clusters.
 apiVersion: v1
 kind: ServiceAccount
@@ -42,16 +49,23 @@ metadata:
   annotations: {{- toYaml . | nindent 4 }}
   {{- end }}
 spec:
-  {{- include "isthmus.serviceOptions" .Values.gateway | nindent 2 }}
-  ipFamilyPolicy: {{ include "isthmus.ipFamilyPolicy" .Values.gateway }}
+  {{- include "isthmus.serviceOptions" $service | nindent 2 }}
+  ipFamilyPolicy: {{ include "isthmus.ipFamilyPolicy" $service }}
   selector: {app.kubernetes.io/name: isthmus, app.kubernetes.io/component: gateway}
   ports:
   - name: tls-clusters
     port: 15443
     targetPort: clusters
-    {{- if and .Values.gateway.nodePort (ne .Values.gateway.type "ClusterIP") }}
+    {{- if and .Values.gateway.nodePort (ne $service.type "ClusterIP") }}
     nodePort: {{ .Values.gateway.nodePort }}
     {{- end }}
+  {{- range $port := include "isthmus.hubPorts" . | fromJsonArray }}
+  - name: tls-hub-{{ $port }}
+    port: {{ $port }}
+    {{- if eq $service.type "NodePort" }}
+    nodePort: {{ $port }}
+    {{- end }}
+  {{- end }}
 ---
 apiVersion: apps/v1
 kind: Deployment
@@ -97,6 +111,9 @@ spec:
         {{- end }}
         env:
         - {name: POD_NAME, valueFrom: {fieldRef: {fieldPath: metadata.name}}}
+        {{- with .Values.gateway.env }}
+        {{- toYaml . | nindent 8 }}
+        {{- end }}
         ports:
         - {name: clusters, containerPort: 15443}
         - {name: isthmus-metrics, containerPort: 15020}

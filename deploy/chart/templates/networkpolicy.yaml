@@ -31,6 +31,10 @@ spec:
     from: {{ toJson . }}
     {{- end }}
   {{- end }}
+  {{- if and (eq $name "gateway") $.Values.gateway.hubPorts }}
+  {{- $range := splitList "-" $.Values.gateway.hubPorts }}
+  - ports: [{protocol: TCP, port: {{ first $range }}, endPort: {{ last $range }}}] # members behind NAT
+  {{- end }}
   {{- if eq $name "edge" }}
   {{- $range := splitList "-" $.Values.edge.ports }}
   - ports: [{protocol: TCP, port: {{ first $range }}, endPort: {{ last $range }}}] # imported services

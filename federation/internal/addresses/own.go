@@ -99,6 +99,15 @@ func (s *Service) storeOwn(list string) (undo func(entries), err error) {
 	return undo, err
 }
 
+// Withdraw forgets the addresses of this cluster that the federation document does not list yet.
+func (s *Service) Withdraw() error {
+	return s.table.commit(func(all entries) {
+		if _, self := s.self(); self != nil {
+			delete(all, self.Name)
+		}
+	})
+}
+
 // position is this cluster's gateways in use while it held a version of the document.
 type position struct {
 	version  document.Version
@@ -108,7 +117,7 @@ type position struct {
 // keepOwn repeats this cluster's move if a restore of the authority has undone it since last. It returns the current position.
 func (s *Service) keepOwn(last position) position {
 	doc, self := s.self()
-	if self == nil {
+	if self == nil || len(self.Via) > 0 { // without its tunnels, the addresses would lead nowhere
 		return position{}
 	}
 	now := position{versionOf(doc), s.table.inUse(doc, self)}

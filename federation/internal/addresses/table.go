@@ -20,6 +20,7 @@ import (
 
 	"isthmus.dev/isthmus/federation/document"
 	"isthmus.dev/isthmus/internal/bell"
+	"isthmus.dev/isthmus/internal/tunnels"
 	"isthmus.dev/isthmus/mesh"
 	"isthmus.dev/isthmus/trust/store"
 )
@@ -148,11 +149,22 @@ func (t *Table) Trust() *mesh.Trust {
 	if t.view.document != doc || t.view.entries != all {
 		trust := *doc
 		trust.Members = slices.Clone(doc.Members)
+		var carried []*mesh.Member
 		for i := range trust.Members {
 			m := &trust.Members[i]
 			if e, ok := (*all)[m.Name]; ok && e.applies(doc, m) {
 				m.Gateways, _ = split(e.Gateways) // checked when it was stored
+			} else if len(m.Via) > 0 {
+				carried = append(carried, m)
 			}
+		}
+		for _, m := range carried { // they follow a hub that has moved
+			tunnels.Follow(m, func(t mesh.Tunnel) []mesh.Gateway {
+				if hub, ok := trust.Member(t.Hub); ok {
+					return hub.Gateways
+				}
+				return t.HubGateways // it is blocked here
+			})
 		}
 		t.view.document, t.view.entries, t.view.trust = doc, all, &trust
 	}

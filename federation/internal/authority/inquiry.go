@@ -20,6 +20,7 @@ import (
 	"isthmus.dev/isthmus/federation/membership"
 	"isthmus.dev/isthmus/federation/tunnel"
 	"isthmus.dev/isthmus/internal/backoff"
+	"isthmus.dev/isthmus/internal/httpsproxy"
 	"isthmus.dev/isthmus/mesh"
 	"isthmus.dev/isthmus/trust/anchor"
 )
@@ -174,7 +175,7 @@ func (q *Inquiry) addresses(ctx context.Context, member mesh.Member) (out []mesh
 		found := []netip.Addr{g.Address.Addr()}
 		if g.Name != "" {
 			found, _ = dialout.LookupGateway(ctx, g.Name) // a failure leaves the name to the HTTP proxy
-			if len(found) == 0 && dialout.Proxied(g.String()) {
+			if len(found) == 0 && httpsproxy.Proxied(g.String()) {
 				out = append(out, g)
 			}
 		}

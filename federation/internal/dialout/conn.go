@@ -1,3 +1,5 @@
+// Package dialout describes a connection to another control plane to the layers above TLS: which way it takes, and how many
+// bytes have arrived. It also looks up the names of gateways.
 package dialout
 
 import (

@@ -166,8 +166,14 @@ func (m *Monitor) step(ctx context.Context, work *sync.WaitGroup) error {
 			p.placedBy, p.place = trust, place(self, peer)
 		}
 		at := p.place
-		timeout, due := p.due(now, cmp.Or(status[peer.Name], &none), at != "", m.bands[at].number != 0)
-		if due {
+		contact := cmp.Or(status[peer.Name], &none)
+		timeout, due := p.due(now, contact, at != "", m.bands[at].number != 0)
+		if due && len(peer.Via) > 0 && p.silentSince.IsZero() {
+			// A probe would measure only the way to the hub, and use up a parked connection.
+			if p.probed = now; contact.RoundTrip > 0 {
+				m.observe(peer.Name, at, contact.RoundTrip)
+			}
+		} else if due {
 			p.probing, p.probed = true, now
 			work.Go(func() { m.probe(ctx, p, peer, at, timeout) })
 		}
@@ -225,13 +231,17 @@ func (m *Monitor) probe(ctx context.Context, p *member, peer *mesh.Member, place
 		m.changed.Ring()
 	}
 	p.probing, p.answered, p.down = false, up, !up
-	if !up || place == "" {
-		return
+	if up && place != "" && len(peer.Via) == 0 {
+		m.observe(peer.Name, place, roundTrip)
 	}
+}
+
+// observe adds a round trip to the band of a place. It needs mu.
+func (m *Monitor) observe(peer mesh.ClusterName, place string, roundTrip time.Duration) {
 	before := m.bands[place]
 	m.bands[place] = before.observe(time.Now(), roundTrip)
 	if m.bands[place].number != before.number {
-		m.config.Log.Debug("latency band changed", "peer", peer.Name, "band", m.bands[place].number, "roundTrip", roundTrip)
+		m.config.Log.Debug("latency band changed", "peer", peer, "band", m.bands[place].number, "roundTrip", roundTrip)
 		m.moved.Ring()
 		m.changed.Ring()
 	}

@@ -21,6 +21,95 @@ const (
 	_ = protoimpl.EnforceVersion(protoimpl.MaxVersion - 20)
 )
 
+type UseHubsRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Hubs          []string               `protobuf:"bytes,1,rep,name=hubs,proto3" json:"hubs,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *UseHubsRequest) Reset() {
+	*x = UseHubsRequest{}
+	mi := &file_api_rpc_adminrpc_addresses_proto_msgTypes[0]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *UseHubsRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*UseHubsRequest) ProtoMessage() {}
+
+func (x *UseHubsRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_api_rpc_adminrpc_addresses_proto_msgTypes[0]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use UseHubsRequest.ProtoReflect.Descriptor instead.
+func (*UseHubsRequest) Descriptor() ([]byte, []int) {
+	return file_api_rpc_adminrpc_addresses_proto_rawDescGZIP(), []int{0}
+}
+
+func (x *UseHubsRequest) GetHubs() []string {
+	if x != nil {
+		return x.Hubs
+	}
+	return nil
+}
+
+type UseHubsResponse struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// HOST:PORT
+	Addresses     []string `protobuf:"bytes,1,rep,name=addresses,proto3" json:"addresses,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *UseHubsResponse) Reset() {
+	*x = UseHubsResponse{}
+	mi := &file_api_rpc_adminrpc_addresses_proto_msgTypes[1]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *UseHubsResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*UseHubsResponse) ProtoMessage() {}
+
+func (x *UseHubsResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_api_rpc_adminrpc_addresses_proto_msgTypes[1]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use UseHubsResponse.ProtoReflect.Descriptor instead.
+func (*UseHubsResponse) Descriptor() ([]byte, []int) {
+	return file_api_rpc_adminrpc_addresses_proto_rawDescGZIP(), []int{1}
+}
+
+func (x *UseHubsResponse) GetAddresses() []string {
+	if x != nil {
+		return x.Addresses
+	}
+	return nil
+}
+
 type OverrideGatewaysRequest struct {
 	state   protoimpl.MessageState `protogen:"open.v1"`
 	Cluster string                 `protobuf:"bytes,1,opt,name=cluster,proto3" json:"cluster,omitempty"`
@@ -32,7 +121,7 @@ type OverrideGatewaysRequest struct {
 
 func (x *OverrideGatewaysRequest) Reset() {
 	*x = OverrideGatewaysRequest{}
-	mi := &file_api_rpc_adminrpc_addresses_proto_msgTypes[0]
+	mi := &file_api_rpc_adminrpc_addresses_proto_msgTypes[2]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -44,7 +133,7 @@ func (x *OverrideGatewaysRequest) String() string {
 func (*OverrideGatewaysRequest) ProtoMessage() {}
 
 func (x *OverrideGatewaysRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_rpc_adminrpc_addresses_proto_msgTypes[0]
+	mi := &file_api_rpc_adminrpc_addresses_proto_msgTypes[2]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -57,7 +146,7 @@ func (x *OverrideGatewaysRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OverrideGatewaysRequest.ProtoReflect.Descriptor instead.
 func (*OverrideGatewaysRequest) Descriptor() ([]byte, []int) {
-	return file_api_rpc_adminrpc_addresses_proto_rawDescGZIP(), []int{0}
+	return file_api_rpc_adminrpc_addresses_proto_rawDescGZIP(), []int{2}
 }
 
 func (x *OverrideGatewaysRequest) GetCluster() string {
@@ -86,7 +175,7 @@ type OverrideGatewaysResponse struct {
 
 func (x *OverrideGatewaysResponse) Reset() {
 	*x = OverrideGatewaysResponse{}
-	mi := &file_api_rpc_adminrpc_addresses_proto_msgTypes[1]
+	mi := &file_api_rpc_adminrpc_addresses_proto_msgTypes[3]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -98,7 +187,7 @@ func (x *OverrideGatewaysResponse) String() string {
 func (*OverrideGatewaysResponse) ProtoMessage() {}
 
 func (x *OverrideGatewaysResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_rpc_adminrpc_addresses_proto_msgTypes[1]
+	mi := &file_api_rpc_adminrpc_addresses_proto_msgTypes[3]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -111,7 +200,7 @@ func (x *OverrideGatewaysResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OverrideGatewaysResponse.ProtoReflect.Descriptor instead.
 func (*OverrideGatewaysResponse) Descriptor() ([]byte, []int) {
-	return file_api_rpc_adminrpc_addresses_proto_rawDescGZIP(), []int{1}
+	return file_api_rpc_adminrpc_addresses_proto_rawDescGZIP(), []int{3}
 }
 
 func (x *OverrideGatewaysResponse) GetAddresses() []string {
@@ -136,7 +225,7 @@ type GatewayPublicationRequest struct {
 
 func (x *GatewayPublicationRequest) Reset() {
 	*x = GatewayPublicationRequest{}
-	mi := &file_api_rpc_adminrpc_addresses_proto_msgTypes[2]
+	mi := &file_api_rpc_adminrpc_addresses_proto_msgTypes[4]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -148,7 +237,7 @@ func (x *GatewayPublicationRequest) String() string {
 func (*GatewayPublicationRequest) ProtoMessage() {}
 
 func (x *GatewayPublicationRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_rpc_adminrpc_addresses_proto_msgTypes[2]
+	mi := &file_api_rpc_adminrpc_addresses_proto_msgTypes[4]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -161,7 +250,7 @@ func (x *GatewayPublicationRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GatewayPublicationRequest.ProtoReflect.Descriptor instead.
 func (*GatewayPublicationRequest) Descriptor() ([]byte, []int) {
-	return file_api_rpc_adminrpc_addresses_proto_rawDescGZIP(), []int{2}
+	return file_api_rpc_adminrpc_addresses_proto_rawDescGZIP(), []int{4}
 }
 
 type GatewayPublicationResponse struct {
@@ -174,7 +263,7 @@ type GatewayPublicationResponse struct {
 
 func (x *GatewayPublicationResponse) Reset() {
 	*x = GatewayPublicationResponse{}
-	mi := &file_api_rpc_adminrpc_addresses_proto_msgTypes[3]
+	mi := &file_api_rpc_adminrpc_addresses_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -186,7 +275,7 @@ func (x *GatewayPublicationResponse) String() string {
 func (*GatewayPublicationResponse) ProtoMessage() {}
 
 func (x *GatewayPublicationResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_rpc_adminrpc_addresses_proto_msgTypes[3]
+	mi := &file_api_rpc_adminrpc_addresses_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -199,7 +288,7 @@ func (x *GatewayPublicationResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GatewayPublicationResponse.ProtoReflect.Descriptor instead.
 func (*GatewayPublicationResponse) Descriptor() ([]byte, []int) {
-	return file_api_rpc_adminrpc_addresses_proto_rawDescGZIP(), []int{3}
+	return file_api_rpc_adminrpc_addresses_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *GatewayPublicationResponse) GetPending() string {
@@ -213,7 +302,11 @@ var File_api_rpc_adminrpc_addresses_proto protoreflect.FileDescriptor
 
 const file_api_rpc_adminrpc_addresses_proto_rawDesc = "" +
 	"\n" +
-	" api/rpc/adminrpc/addresses.proto\x12\x10isthmus.admin.v1\"Q\n" +
+	" api/rpc/adminrpc/addresses.proto\x12\x10isthmus.admin.v1\"$\n" +
+	"\x0eUseHubsRequest\x12\x12\n" +
+	"\x04hubs\x18\x01 \x03(\tR\x04hubs\"/\n" +
+	"\x0fUseHubsResponse\x12\x1c\n" +
+	"\taddresses\x18\x01 \x03(\tR\taddresses\"Q\n" +
 	"\x17OverrideGatewaysRequest\x12\x18\n" +
 	"\acluster\x18\x01 \x01(\tR\acluster\x12\x1c\n" +
 	"\taddresses\x18\x02 \x03(\tR\taddresses\"Z\n" +
@@ -222,10 +315,11 @@ const file_api_rpc_adminrpc_addresses_proto_rawDesc = "" +
 	"\vunreachable\x18\x02 \x01(\tR\vunreachable\"\x1b\n" +
 	"\x19GatewayPublicationRequest\"6\n" +
 	"\x1aGatewayPublicationResponse\x12\x18\n" +
-	"\apending\x18\x01 \x01(\tR\apending2\xe7\x01\n" +
+	"\apending\x18\x01 \x01(\tR\apending2\xb7\x02\n" +
 	"\tAddresses\x12i\n" +
 	"\x10OverrideGateways\x12).isthmus.admin.v1.OverrideGatewaysRequest\x1a*.isthmus.admin.v1.OverrideGatewaysResponse\x12o\n" +
-	"\x12GatewayPublication\x12+.isthmus.admin.v1.GatewayPublicationRequest\x1a,.isthmus.admin.v1.GatewayPublicationResponseB<Z:isthmus.dev/isthmus/internal/rpc/addressadmin;addressadminb\x06proto3"
+	"\x12GatewayPublication\x12+.isthmus.admin.v1.GatewayPublicationRequest\x1a,.isthmus.admin.v1.GatewayPublicationResponse\x12N\n" +
+	"\aUseHubs\x12 .isthmus.admin.v1.UseHubsRequest\x1a!.isthmus.admin.v1.UseHubsResponseB<Z:isthmus.dev/isthmus/internal/rpc/addressadmin;addressadminb\x06proto3"
 
 var (
 	file_api_rpc_adminrpc_addresses_proto_rawDescOnce sync.Once
@@ -239,20 +333,24 @@ func file_api_rpc_adminrpc_addresses_proto_rawDescGZIP() []byte {
 	return file_api_rpc_adminrpc_addresses_proto_rawDescData
 }
 
-var file_api_rpc_adminrpc_addresses_proto_msgTypes = make([]protoimpl.MessageInfo, 4)
+var file_api_rpc_adminrpc_addresses_proto_msgTypes = make([]protoimpl.MessageInfo, 6)
 var file_api_rpc_adminrpc_addresses_proto_goTypes = []any{
-	(*OverrideGatewaysRequest)(nil),    // 0: isthmus.admin.v1.OverrideGatewaysRequest
-	(*OverrideGatewaysResponse)(nil),   // 1: isthmus.admin.v1.OverrideGatewaysResponse
-	(*GatewayPublicationRequest)(nil),  // 2: isthmus.admin.v1.GatewayPublicationRequest
-	(*GatewayPublicationResponse)(nil), // 3: isthmus.admin.v1.GatewayPublicationResponse
+	(*UseHubsRequest)(nil),             // 0: isthmus.admin.v1.UseHubsRequest
+	(*UseHubsResponse)(nil),            // 1: isthmus.admin.v1.UseHubsResponse
+	(*OverrideGatewaysRequest)(nil),    // 2: isthmus.admin.v1.OverrideGatewaysRequest
+	(*OverrideGatewaysResponse)(nil),   // 3: isthmus.admin.v1.OverrideGatewaysResponse
+	(*GatewayPublicationRequest)(nil),  // 4: isthmus.admin.v1.GatewayPublicationRequest
+	(*GatewayPublicationResponse)(nil), // 5: isthmus.admin.v1.GatewayPublicationResponse
 }
 var file_api_rpc_adminrpc_addresses_proto_depIdxs = []int32{
-	0, // 0: isthmus.admin.v1.Addresses.OverrideGateways:input_type -> isthmus.admin.v1.OverrideGatewaysRequest
-	2, // 1: isthmus.admin.v1.Addresses.GatewayPublication:input_type -> isthmus.admin.v1.GatewayPublicationRequest
-	1, // 2: isthmus.admin.v1.Addresses.OverrideGateways:output_type -> isthmus.admin.v1.OverrideGatewaysResponse
-	3, // 3: isthmus.admin.v1.Addresses.GatewayPublication:output_type -> isthmus.admin.v1.GatewayPublicationResponse
-	2, // [2:4] is the sub-list for method output_type
-	0, // [0:2] is the sub-list for method input_type
+	2, // 0: isthmus.admin.v1.Addresses.OverrideGateways:input_type -> isthmus.admin.v1.OverrideGatewaysRequest
+	4, // 1: isthmus.admin.v1.Addresses.GatewayPublication:input_type -> isthmus.admin.v1.GatewayPublicationRequest
+	0, // 2: isthmus.admin.v1.Addresses.UseHubs:input_type -> isthmus.admin.v1.UseHubsRequest
+	3, // 3: isthmus.admin.v1.Addresses.OverrideGateways:output_type -> isthmus.admin.v1.OverrideGatewaysResponse
+	5, // 4: isthmus.admin.v1.Addresses.GatewayPublication:output_type -> isthmus.admin.v1.GatewayPublicationResponse
+	1, // 5: isthmus.admin.v1.Addresses.UseHubs:output_type -> isthmus.admin.v1.UseHubsResponse
+	3, // [3:6] is the sub-list for method output_type
+	0, // [0:3] is the sub-list for method input_type
 	0, // [0:0] is the sub-list for extension type_name
 	0, // [0:0] is the sub-list for extension extendee
 	0, // [0:0] is the sub-list for field type_name
@@ -269,7 +367,7 @@ func file_api_rpc_adminrpc_addresses_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_api_rpc_adminrpc_addresses_proto_rawDesc), len(file_api_rpc_adminrpc_addresses_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   4,
+			NumMessages:   6,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

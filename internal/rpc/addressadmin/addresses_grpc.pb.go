@@ -21,6 +21,7 @@ const _ = grpc.SupportPackageIsVersion9
 const (
 	Addresses_OverrideGateways_FullMethodName   = "/isthmus.admin.v1.Addresses/OverrideGateways"
 	Addresses_GatewayPublication_FullMethodName = "/isthmus.admin.v1.Addresses/GatewayPublication"
+	Addresses_UseHubs_FullMethodName            = "/isthmus.admin.v1.Addresses/UseHubs"
 )
 
 // AddressesClient is the client API for Addresses service.
@@ -33,6 +34,8 @@ type AddressesClient interface {
 	OverrideGateways(ctx context.Context, in *OverrideGatewaysRequest, opts ...grpc.CallOption) (*OverrideGatewaysResponse, error)
 	// GatewayPublication reports whether the authority cluster has accepted this cluster's own addresses.
 	GatewayPublication(ctx context.Context, in *GatewayPublicationRequest, opts ...grpc.CallOption) (*GatewayPublicationResponse, error)
+	// UseHubs replaces this cluster's addresses by ports at other members.
+	UseHubs(ctx context.Context, in *UseHubsRequest, opts ...grpc.CallOption) (*UseHubsResponse, error)
 }
 
 type addressesClient struct {
@@ -63,6 +66,16 @@ func (c *addressesClient) GatewayPublication(ctx context.Context, in *GatewayPub
 	return out, nil
 }
 
+func (c *addressesClient) UseHubs(ctx context.Context, in *UseHubsRequest, opts ...grpc.CallOption) (*UseHubsResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(UseHubsResponse)
+	err := c.cc.Invoke(ctx, Addresses_UseHubs_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
 // AddressesServer is the server API for Addresses service.
 // All implementations must embed UnimplementedAddressesServer
 // for forward compatibility.
@@ -73,6 +86,8 @@ type AddressesServer interface {
 	OverrideGateways(context.Context, *OverrideGatewaysRequest) (*OverrideGatewaysResponse, error)
 	// GatewayPublication reports whether the authority cluster has accepted this cluster's own addresses.
 	GatewayPublication(context.Context, *GatewayPublicationRequest) (*GatewayPublicationResponse, error)
+	// UseHubs replaces this cluster's addresses by ports at other members.
+	UseHubs(context.Context, *UseHubsRequest) (*UseHubsResponse, error)
 	mustEmbedUnimplementedAddressesServer()
 }
 
@@ -88,6 +103,9 @@ func (UnimplementedAddressesServer) OverrideGateways(context.Context, *OverrideG
 }
 func (UnimplementedAddressesServer) GatewayPublication(context.Context, *GatewayPublicationRequest) (*GatewayPublicationResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method GatewayPublication not implemented")
+}
+func (UnimplementedAddressesServer) UseHubs(context.Context, *UseHubsRequest) (*UseHubsResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method UseHubs not implemented")
 }
 func (UnimplementedAddressesServer) mustEmbedUnimplementedAddressesServer() {}
 func (UnimplementedAddressesServer) testEmbeddedByValue()                   {}
@@ -146,6 +164,24 @@ func _Addresses_GatewayPublication_Handler(srv interface{}, ctx context.Context,
 	return interceptor(ctx, in, info, handler)
 }
 
+func _Addresses_UseHubs_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(UseHubsRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(AddressesServer).UseHubs(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: Addresses_UseHubs_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(AddressesServer).UseHubs(ctx, req.(*UseHubsRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
 // Addresses_ServiceDesc is the grpc.ServiceDesc for Addresses service.
 // It's only intended for direct use with grpc.RegisterService,
 // and not to be introspected or modified (even as a copy)
@@ -160,6 +196,10 @@ var Addresses_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "GatewayPublication",
 			Handler:    _Addresses_GatewayPublication_Handler,
+		},
+		{
+			MethodName: "UseHubs",
+			Handler:    _Addresses_UseHubs_Handler,
 		},
 	},
 	Streams:  []grpc.StreamDesc{},

@@ -72,7 +72,9 @@ type PrepareTransferResponse struct {
 	// Encrypts Handover.roots, for this transfer only.
 	Passphrase string `protobuf:"bytes,2,opt,name=passphrase,proto3" json:"passphrase,omitempty"`
 	// Members other than the caller that do not subscribe to the server.
-	Disconnected  []string `protobuf:"bytes,3,rep,name=disconnected,proto3" json:"disconnected,omitempty"`
+	Disconnected []string `protobuf:"bytes,3,rep,name=disconnected,proto3" json:"disconnected,omitempty"`
+	// The server keeps the members' tunnels in the documents that it signs. Release 0.4.0 would drop them.
+	KeepsTunnels  bool `protobuf:"varint,4,opt,name=keeps_tunnels,json=keepsTunnels,proto3" json:"keeps_tunnels,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -126,6 +128,13 @@ func (x *PrepareTransferResponse) GetDisconnected() []string {
 		return x.Disconnected
 	}
 	return nil
+}
+
+func (x *PrepareTransferResponse) GetKeepsTunnels() bool {
+	if x != nil {
+		return x.KeepsTunnels
+	}
+	return false
 }
 
 type FinishTransferRequest struct {
@@ -364,13 +373,14 @@ const file_api_rpc_syncrpc_transfer_proto_rawDesc = "" +
 	"\n" +
 	"\x1eapi/rpc/syncrpc/transfer.proto\x12\x14isthmus.catalogue.v1\"1\n" +
 	"\x16PrepareTransferRequest\x12\x17\n" +
-	"\adry_run\x18\x01 \x01(\bR\x06dryRun\"m\n" +
+	"\adry_run\x18\x01 \x01(\bR\x06dryRun\"\x92\x01\n" +
 	"\x17PrepareTransferResponse\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x1e\n" +
 	"\n" +
 	"passphrase\x18\x02 \x01(\tR\n" +
 	"passphrase\x12\"\n" +
-	"\fdisconnected\x18\x03 \x03(\tR\fdisconnected\"\x89\x01\n" +
+	"\fdisconnected\x18\x03 \x03(\tR\fdisconnected\x12#\n" +
+	"\rkeeps_tunnels\x18\x04 \x01(\bR\fkeepsTunnels\"\x89\x01\n" +
 	"\x15FinishTransferRequest\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x12\n" +
 	"\x04term\x18\x02 \x01(\x04R\x04term\x12\x10\n" +

@@ -51,6 +51,12 @@ type IPv6 interface {
 	Watch(context.Context) <-chan struct{}
 }
 
+// Tunnels reports on an east-west gateway's tunnels. *parking.Service implements and documents it.
+type Tunnels interface {
+	Report() *workload.TunnelReport
+	Watch(context.Context) <-chan struct{}
+}
+
 // Config configures a Monitor.
 type Config struct {
 	Kind    mesh.ProxyKind
@@ -58,8 +64,9 @@ type Config struct {
 	Kubelet bool       // the kubelet decides readiness, so checks run less often
 	Envoy   *envoy.Admin
 	XDS     XDS
-	Loads   Loads // may be nil
-	IPv6    IPv6  // may be nil
+	Loads   Loads   // may be nil
+	IPv6    IPv6    // may be nil
+	Tunnels Tunnels // may be nil
 	// InUse returns the certificates and bundles that the application has from the Workload API.
 	InUse func() (serials, bundles []string)
 	// Captured fails while clients would reach the application without the proxy. It may be nil.
@@ -103,6 +110,10 @@ func (h *Monitor) Run(ctx context.Context) error {
 	if h.cfg.IPv6 != nil {
 		routed = h.cfg.IPv6.Watch(ctx)
 	}
+	var tunnelled <-chan struct{}
+	if h.cfg.Tunnels != nil {
+		tunnelled = h.cfg.Tunnels.Watch(ctx)
+	}
 	timer := time.NewTimer(0)
 	defer timer.Stop()
 	why := errors.New("the proxy is starting")
@@ -124,6 +135,7 @@ func (h *Monitor) Run(ctx context.Context) error {
 		case <-rounds:
 		case <-loadFailed:
 		case <-routed:
+		case <-tunnelled:
 		case _, open := <-doubted:
 			if !open {
 				return ctx.Err()
@@ -212,6 +224,9 @@ func (h *Monitor) compose(why error) *workload.HealthReport {
 	report := &workload.HealthReport{Behind: h.cfg.XDS.Behind(), Secrets: h.secrets(), Ipv6: h.cfg.IPv6 != nil && h.cfg.IPv6.Usable()}
 	if h.cfg.Loads != nil {
 		report.LoadFailure = h.cfg.Loads.LastFailure()
+	}
+	if h.cfg.Tunnels != nil {
+		report.Tunnels = h.cfg.Tunnels.Report()
 	}
 	if why != nil {
 		report.Message = why.Error()

@@ -23,7 +23,7 @@ type stream interface {
 	CloseWrite() error
 }
 
-// Conn is a connection with Envoy, over loopback TCP or a Unix socket. Only the former carries resets.
+// Conn is a connection with Envoy or another agent, over TCP or a Unix socket. Only the former carries resets.
 type Conn struct {
 	stream
 	tcp *net.TCPConn // nil for a Unix socket
@@ -131,8 +131,22 @@ func (c *Conn) unread() bool {
 	if c.tcp == nil {
 		return queued > 0
 	}
+	if !c.tcp.RemoteAddr().(*net.TCPAddr).IP.IsLoopback() { // only the arrival can be known
+		return queued > 0 && !c.closed()
+	}
 	arrived, open := loopback.PeerUnread(c.tcp)
 	return open && queued+arrived > 0
+}
+
+// closed reports whether a TCP connection can send nothing any more.
+func (c *Conn) closed() bool {
+	const stateClose = 7 // TCP_CLOSE
+	closed := true
+	_ = c.raw.Control(func(fd uintptr) { // it fails if the socket is closed
+		info, err := unix.GetsockoptTCPInfo(int(fd), unix.IPPROTO_TCP, unix.TCP_INFO)
+		closed = err != nil || info.State == stateClose
+	})
+	return closed
 }
 
 // hungUp reports whether both directions of c have ended.

@@ -36,6 +36,8 @@ func (p *publisher) rewrites() []Rewrite {
 		rewriteFunc(p.ports.apply),
 		// Opens a gateway's ports over IPv6, and removes gateway addresses without a route, so that Suspects does not probe them.
 		p.cfg.Families,
+		// Leads a hub's parked connections to the agent.
+		p.cfg.Tunnels,
 		// Keeps the socket options of a gateway's open listeners.
 		rewriteFunc(p.holdKeepalive),
 		// Marks the endpoints of silent peers.

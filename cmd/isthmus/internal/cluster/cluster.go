@@ -230,6 +230,8 @@ type clusterDoc struct {
 	Region          string   `json:"region"`
 	Self            bool     `json:"self"`
 	Drained         bool     `json:"drained"`
+	// Via are the hubs that its gateway addresses belong to.
+	Via []string `json:"via,omitempty"`
 	// Namespaces are those that it may export; * is all.
 	Namespaces []string `json:"namespaces"`
 	// WireVersion is that of the wire formats that its control plane speaks; null: it has not said.
@@ -269,7 +271,7 @@ seconds:
 				var names []string
 				for _, m := range response.GetClusters() {
 					doc.Items = append(doc.Items, clusterDoc{Name: m.GetName(), Role: m.GetRole(), State: m.GetState(), LastSeenSeconds: m.GetLastSeenSeconds(),
-						RoundTripMs: m.GetRoundTripMs(), Gateways: output.OrEmpty(m.GetGateways()), DocumentSeq: m.GetDocumentSeq(), Region: m.GetRegion(), Self: m.GetSelf(), Drained: m.GetDrained(),
+						RoundTripMs: m.GetRoundTripMs(), Gateways: output.OrEmpty(m.GetGateways()), DocumentSeq: m.GetDocumentSeq(), Region: m.GetRegion(), Self: m.GetSelf(), Drained: m.GetDrained(), Via: m.GetVia(),
 						Namespaces: output.OrEmpty(m.GetNamespaces()), WireVersion: output.Optional(m.GetWireVersion()), Catalogue: docOfCatalogue(m.GetCatalogue()), Pulse: docOfPulse(m)})
 					names = append(names, "cluster/"+m.GetName())
 				}
@@ -305,7 +307,7 @@ func printClusters(p *output.Printer, clusters []clusterDoc) {
 				state.Color = output.Yellow
 			}
 		}
-		row := []output.Cell{{Text: m.Name}, {Text: m.Role}, state, {Text: m.Region}, {Text: seen}, {Text: trip}, {Text: strings.Join(m.Gateways, ",")}}
+		row := []output.Cell{{Text: m.Name}, {Text: m.Role}, state, {Text: m.Region}, {Text: seen}, {Text: trip}, {Text: path(m.Gateways, m.Via)}}
 		if p.Format == output.Wide {
 			row = append(append(row, output.Cell{Text: strings.Join(m.Namespaces, ",")}, output.Cell{Text: strconv.FormatUint(m.DocumentSeq, 10)}, m.Catalogue.cell()), m.Pulse.cells(time.Now())...)
 		}

@@ -12,6 +12,7 @@ import (
 
 	"isthmus.dev/isthmus/api/rpc/adminrpc"
 	"isthmus.dev/isthmus/internal/cli"
+	"isthmus.dev/isthmus/internal/exit"
 	"isthmus.dev/isthmus/internal/hint"
 	"isthmus.dev/isthmus/internal/output"
 	"isthmus.dev/isthmus/internal/rpc/addressadmin"
@@ -19,6 +20,7 @@ import (
 
 func newClusterSetGateway(g *cli.Globals) *cobra.Command {
 	var member string
+	var via []string
 	command := &cobra.Command{
 		Use:   "set-gateway [HOST:PORT...]",
 		Short: "Change the addresses at which other clusters reach this one",
@@ -30,12 +32,19 @@ addresses.
 On Kubernetes, the addresses then no longer follow the Service isthmus-gateway. Run the command
 without arguments to follow it again.
 
+With --via, other clusters reach this one through hubs, so it needs no inbound connection. That
+requires the authority cluster.
+
 With --for, the command overrides another member's addresses in this cluster only. Without addresses,
 it removes the override. An override also ends when the federation document lists new addresses for
 the member, or when it stops working and the member announces new ones.`,
 		Example: `  isthmus cluster set-gateway 192.0.2.10:15443 192.0.2.11:15443
+  isthmus cluster set-gateway --via east,west
   isthmus cluster set-gateway --for west 198.51.100.7:15443`,
 		RunE: func(c *cobra.Command, args []string) error {
+			if c.Flags().Changed("via") && (len(via) == 0 || len(args) > 0 || c.Flags().Changed("for")) {
+				return exit.Usagef("--via needs the names of hubs, and excludes addresses and --for")
+			}
 			ctx, cancel := context.WithTimeout(c.Context(), g.Timeout)
 			defer cancel()
 			conn, err := g.Connect(ctx)
@@ -46,11 +55,36 @@ the member, or when it stops working and the member announces new ones.`,
 			if c.Flags().Changed("for") { // an empty value must not move this cluster
 				return overrideGateways(ctx, g, conn, member, args)
 			}
+			if len(via) > 0 {
+				return useHubs(ctx, g, conn, via)
+			}
 			return setGateways(ctx, g, conn, args)
 		},
 	}
 	command.Flags().StringVar(&member, "for", "", "override the addresses of the member `NAME` in this cluster only")
+	command.Flags().StringSliceVar(&via, "via", nil, "comma-separated hubs that give this cluster its addresses")
 	return command
+}
+
+func useHubs(ctx context.Context, g *cli.Globals, conn grpc.ClientConnInterface, hubs []string) error {
+	set, err := addressadmin.NewAddressesClient(conn).UseHubs(ctx, &addressadmin.UseHubsRequest{Hubs: hubs})
+	if status.Code(err) == codes.Unimplemented {
+		return hint.Wrap(errors.New("this cluster's control plane does not support --via"), "upgrade the control plane")
+	} else if err != nil {
+		return err
+	}
+	doc := map[string]any{"gateways": output.OrEmpty(set.GetAddresses()), "published": true, "via": hubs}
+	return g.Printer.Print(output.View{Doc: doc, Names: set.GetAddresses(), Text: func(p *output.Printer) {
+		p.Printf("other clusters reach this one at %s\n", output.Clean(path(set.GetAddresses(), hubs)))
+	}})
+}
+
+// path describes how a cluster is reached.
+func path(gateways, hubs []string) string {
+	if len(hubs) == 0 {
+		return strings.Join(gateways, ",")
+	}
+	return strings.Join(gateways, ",") + " via " + strings.Join(hubs, ",")
 }
 
 func setGateways(ctx context.Context, g *cli.Globals, conn grpc.ClientConnInterface, addresses []string) error {

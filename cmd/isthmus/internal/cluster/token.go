@@ -34,7 +34,7 @@ type tokenDoc struct {
 }
 
 func newTokenCreate(g *cli.Globals) *cobra.Command {
-	var namespaces []string
+	var namespaces, via []string
 	var ttl time.Duration
 	var rejoin, rotate bool
 	var region string
@@ -44,11 +44,15 @@ func newTokenCreate(g *cli.Globals) *cobra.Command {
 		Long: `Prints a single-use join token, which sets the joining cluster's name and the namespaces that it may
 export from. Run this command on the authority cluster, and treat the token as a password.
 
+--via is for a cluster that accepts no inbound connections. The token reserves a port for it at
+each hub, so it can export services without a load balancer.
+
 --rejoin creates a token for an existing member that has lost its state, or whose certificate is no
 longer accepted. The member keeps its name and namespaces, and gets a new CA key. Proxies accept the
 previous key until the root CA is rotated. On a terminal, the command offers --rotate for a member
 that is not ready. If the member's keys may be compromised, evict the member instead.`,
 		Example: `  isthmus --context east cluster token create west --namespaces shop
+  isthmus --context east cluster token create shop-17 --namespaces shop --via east
   isthmus --context east cluster token create west --rejoin | isthmus --context west cluster join --token -`,
 		Args: cobra.ExactArgs(1),
 		RunE: func(c *cobra.Command, args []string) error {
@@ -70,7 +74,7 @@ that is not ready. If the member's keys may be compromised, evict the member ins
 					return err
 				}
 			}
-			request := &admin.CreateTokenRequest{Cluster: args[0], Namespaces: namespaces, TtlSeconds: int64(ttl / time.Second), Rejoin: rejoin, Rotate: rotate, Region: region}
+			request := &admin.CreateTokenRequest{Cluster: args[0], Namespaces: namespaces, TtlSeconds: int64(ttl / time.Second), Rejoin: rejoin, Rotate: rotate, Region: region, Via: via}
 			return client.With(c.Context(), g, func(ctx context.Context, cp client.Client) error {
 				response, err := cp.Federation.CreateToken(ctx, request)
 				if err != nil {
@@ -79,6 +83,9 @@ that is not ready. If the member's keys may be compromised, evict the member ins
 				if response.GetRegion() != region {
 					err := hint.Code(errors.New("this control plane cannot pin a region in a token"), "not_supported")
 					return hint.Wrap(err, "upgrade it, or omit --region")
+				}
+				if len(response.GetVia()) != len(via) {
+					return hint.Wrap(hint.Code(errors.New("this control plane does not support --via"), "not_supported"), "upgrade it")
 				}
 				if rotate && !response.GetRotate() {
 					g.Printer.Progressf("isthmus: warning: this control plane's release ignores --rotate; after the rejoin, run: isthmus trust rotate")
@@ -96,6 +103,7 @@ that is not ready. If the member's keys may be compromised, evict the member ins
 	}
 	c.Flags().StringSliceVar(&namespaces, "namespaces", nil, "comma-separated namespaces the cluster may export from; * means all (default: none on Kubernetes, otherwise all)")
 	c.Flags().StringVar(&region, "region", "", "the only region in which the cluster may join (default: the cluster chooses)")
+	c.Flags().StringSliceVar(&via, "via", nil, "comma-separated hubs through which other clusters reach the cluster (default: it has its own address)")
 	c.Flags().DurationVar(&ttl, "ttl", 15*time.Minute, "lifetime of the token")
 	c.Flags().BoolVar(&rejoin, "rejoin", false, "create the token for an existing member that has lost its state or can no longer renew its certificate")
 	c.Flags().BoolVar(&rotate, "rotate", false, "with --rejoin, rotate the root CA when the token is used, so that proxies reject the member's previous key")

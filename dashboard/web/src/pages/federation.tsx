@@ -68,7 +68,7 @@ function members(data: Federation): Shown<Member>[] {
   const sick = (m: Member) => (m.pulse?.failing == null || m.pulse.unanswered == null ? null : m.pulse.failing + m.pulse.unanswered + (m.pulse.denying ?? 0))
   const healthy = (m: Member) => (m.pulse?.well == null ? null : m.pulse.well - (m.pulse.denying ?? 0))
   return [
-    { key: 'name', title: t('cluster'), value: (m) => m.name, cell: (m) => <>{m.name} <span class="quiet">{m.self ? t('here') : m.role === 'authority' ? known(m.role) : ''}</span></> },
+    { key: 'name', title: t('cluster'), value: (m) => m.name, cell: (m) => <>{m.name} <span class="quiet">{m.self ? t('here') : m.role === 'authority' ? known(m.role) : ''} {m.via && t('viaHubs', { hubs: m.via.join(', ') })}</span></> },
     { key: 'state', title: t('state'), value: (m) => worstFirst(m.health), cell: (m) => <ClusterState name={m.name} otherwise={m.state} /> },
     { key: 'region', title: t('region'), minor: true, value: (m) => m.region },
     { key: 'trip', title: t('trip'), number: true, value: (m) => m.roundTripMs, cell: (m) => (m.self ? '' : milliseconds(m.roundTripMs, l)) },

@@ -1,4 +1,4 @@
-package dialout
+package httpsproxy
 
 import (
 	"errors"

@@ -1,6 +1,5 @@
-// Package dialout opens the connections that carry TLS to other control planes, and describes each of them to the layers
-// above TLS: which way it takes, and how many bytes have arrived.
-package dialout
+// Package httpsproxy opens connections to other clusters' gateways, through the HTTP proxy that HTTPS_PROXY names.
+package httpsproxy
 
 import (
 	"bufio"
