@@ -128,7 +128,9 @@ gateway.autoscaling.metrics: {"default":[],"type":"array"}
 gateway.autoscaling.minReplicas: {"default":2,"type":"integer"}
 gateway.autoscaling.targetCPUUtilizationPercentage: {"default":80,"type":"integer"}
 gateway.deregistrationDelay: {"default":"10s","type":"string"}
+gateway.env: {"default":[],"type":"array"}
 gateway.externalTrafficPolicy: {"default":"Local","type":"string"}
+gateway.hubPorts: {"default":"","type":"string"}
 gateway.loadBalancerClass: {"default":"","type":"string"}
 gateway.loadBalancerIP: {"default":"","type":"string"}
 gateway.loadBalancerSourceRanges: {"default":[],"type":"array"}
@@ -148,6 +150,7 @@ gateway.terminationDrainDuration: {"default":"30s","type":"string"}
 gateway.tolerations: {"default":[],"type":"array"}
 gateway.topologySpreadConstraints: {"default":[],"type":"array"}
 gateway.type: {"default":"LoadBalancer","type":"string"}
+gateway.via: {"default":[],"type":"any"}
 gateway.volumeMounts: {"default":[],"type":"array"}
 gateway.volumes: {"default":[],"type":"array"}
 gatewayAPI.adoptIstioClass: {"default":false,"type":"boolean"}
