@@ -139,6 +139,7 @@ func (h *hub) review(ctx context.Context, carried []tunnels.Carried) bool {
 			h.ports[c.Name] = p
 			h.changed.Ring()
 		}
+		p.OtherHub = c.OtherHub // the member keeps its port when it gains or loses another hub
 		if last, _ := p.lastParked(now); now.Sub(last) < grace {
 			local = append(local, p.Port)
 			if last.After(p.reachable) {
