@@ -161,6 +161,8 @@ func (h *hub) review(ctx context.Context, carried []tunnels.Carried) bool {
 // setOpen opens or closes a member's port. It needs mu.
 func (h *hub) setOpen(p *port, open bool) {
 	switch {
+	case !open && p.failure != nil:
+		p.failure = nil // no attempt follows that could end it
 	case open == (p.listener != nil):
 		return
 	case !open:
