@@ -208,7 +208,10 @@ func (p *pool) deliver(ctx context.Context, f frame, others *replicas) net.Conn 
 	var asked []string
 	for {
 		var available <-chan struct{}
-		if _, has := p.lastParked(time.Time{}); late == nil && !has && others != nil {
+		var recheck <-chan time.Time
+		if _, has := p.lastParked(time.Time{}); late == nil && has {
+			recheck = time.After(patience) // earlier clients may take them all, and the member may park the next ones elsewhere
+		} else if late == nil && others != nil {
 			if news == nil {
 				news = others.changed.Watch(ctx)
 			}
@@ -233,6 +236,7 @@ func (p *pool) deliver(ctx context.Context, f frame, others *replicas) net.Conn 
 		case <-late:
 			late = nil
 		case <-news:
+		case <-recheck:
 		case <-ctx.Done():
 			return nil
 		}
