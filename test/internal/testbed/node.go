@@ -106,6 +106,7 @@ func (n Network) PlainPod(tb testing.TB) Network {
 		return errors.Join(
 			netlink.AddrAdd(link, &netlink.Addr{IPNet: address}),
 			netlink.LinkSetUp(link),
+			netlink.LinkSetUp(&netlink.Device{LinkAttrs: netlink.LinkAttrs{Name: "lo"}}),
 			netlink.RouteAdd(&netlink.Route{LinkIndex: link.Attrs().Index, Gw: topology.PodBridge.Addr().AsSlice()}),
 		)
 	})
