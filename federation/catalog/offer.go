@@ -32,7 +32,7 @@ func offerOf(self *mesh.Member, name mesh.ServiceName, v View) *offer {
 		return &offer{name: name, refused: mesh.Finding{
 			Code: mesh.CodeExportNoInbound, Level: mesh.LevelError, Object: "Service " + name.String(),
 			Message: fmt.Sprintf("cluster %q has no east-west gateway address, so it can only import services", self.Name),
-			Fix:     "expose the gateway and run isthmus cluster set-gateway HOST:PORT, or unexport the service",
+			Fix:     "expose the gateway and run isthmus cluster set-gateway HOST:PORT; behind NAT, use set-gateway --via HUB",
 		}}
 	}
 	e := announced(service, v.Backends.At(name), v.Known.At(name))

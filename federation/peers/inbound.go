@@ -31,7 +31,7 @@ func (c *Core) exportFindings(self mesh.ClusterName) []mesh.Finding {
 		findings = append(findings, mesh.Finding{
 			Code: mesh.CodeExportNoInbound, Level: mesh.LevelError, Object: "Service " + service.Name.String(),
 			Message: fmt.Sprintf("no member can connect to the east-west gateway of cluster %q, so none can call the service", self),
-			Fix:     "open the firewall for the gateway, or correct its address with isthmus cluster set-gateway HOST:PORT",
+			Fix:     "open the firewall for the gateway, or correct its address with isthmus cluster set-gateway HOST:PORT or --via HUB",
 		})
 	}
 	return findings

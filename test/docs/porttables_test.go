@@ -3,7 +3,7 @@ package docs
 const portsIntro = `<!-- Generated from test/docs/porttables_test.go and internal/settings: go test ./test/docs -update -->
 # Ports, labels and annotations
 
-Ports are TCP unless noted. Between clusters, only the east-west gateway's port 15443 must be reachable.
+Ports are TCP unless noted. Between clusters, only the east-west gateway's port 15443 must be reachable, and on a [hub](../tasks/behind-nat.md) also the ports of `gateway.hubPorts`.
 `
 
 // portTables are the content of docs/reference/ports.md. The first cell of a row has names, separated by spaces.
@@ -26,7 +26,7 @@ var portTables = []struct {
 	{"## East-west gateway ports", "Port | Clients | Purpose", [][3]string{
 		{"15020", "Prometheus", "Metrics, at `/metrics` and `/stats/prometheus`. On Kubernetes; elsewhere only with `--metrics`."},
 		{"15021", "kubelet", "Readiness probe, `/healthz/ready`. Only on Kubernetes."},
-		{"15443", "other clusters", "All cross-cluster traffic, routed by SNI. The Service `isthmus-gateway` exposes it."},
+		{"15443", "other clusters", "All cross-cluster traffic, routed by SNI. The Service `isthmus-gateway` exposes it. A hub's gateways also connect to each other here."},
 	}},
 	{"## Edge proxy ports\n\nThe edge proxy also listens at one port for each imported TCP port, in the range `edge.ports` (20000-29999 by default).", "Port | Clients | Purpose", [][3]string{
 		{"15008", "east-west gateways", "mTLS traffic from other clusters to exported pods without a sidecar."},
