@@ -2,6 +2,7 @@ package hubs
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"time"
@@ -95,7 +96,7 @@ func holders(d *document.Document, tokens []join.Info, hub mesh.ClusterName) map
 	}
 	for _, t := range tokens {
 		_, member := d.Member(t.Cluster)
-		left := slices.ContainsFunc(d.Burnt, func(b document.Burnt) bool { return b.Name == t.Cluster })
+		left := errors.Is(document.Admits(d, t.Cluster, time.Now()), document.ErrBurnt)
 		if joining := t.State == "used" && !member && time.Now().Before(t.Expires); !left && (t.State == "open" || joining) {
 			add(t.Cluster, t.Via)
 		}
