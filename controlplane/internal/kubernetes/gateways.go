@@ -114,7 +114,10 @@ func hubsOf(t *mesh.Trust) []string {
 func (g gateways) useHubs(ctx context.Context, cp platform.ControlPlane) error {
 	_, err := g.leaders.Read(viaFile)
 	if errors.Is(err, fs.ErrNotExist) {
-		err = g.leaders.Write(viaFile, []byte("declared\n"))
+		// The hubs replace an address that a command has set, so the Service's address applies after them.
+		if err = g.leaders.Remove(gatewaysFile); err == nil {
+			err = g.leaders.Write(viaFile, []byte("declared\n"))
+		}
 	}
 	if hubs := strings.Split(g.via, ","); err == nil && !slices.Equal(hubsOf(cp.Membership.Trust()), hubs) {
 		_, err = cp.UseHubs(ctx, hubs)
