@@ -17,7 +17,7 @@ const (
 	// maxParked limits the connections that one member has parked at one replica.
 	maxParked = 256
 	// giveUp is how long a client waits for the member. Sidecars wait 8 s.
-	giveUp = 5 * time.Second
+	giveUp = 7 * time.Second
 	// patience, plus a few round trips, is how long a member may take to respond before a second connection is tried as well.
 	patience = 250 * time.Millisecond
 )
@@ -116,9 +116,24 @@ func (p *pool) add(c *parked) error {
 func (p *pool) removeLocked(c *parked) bool {
 	i := slices.Index(p.idle, c)
 	if i >= 0 {
-		p.idle, p.emptied = slices.Delete(p.idle, i, i+1), time.Now().Add(4*c.roundTrip)
+		p.idle = slices.Delete(p.idle, i, i+1)
+		p.awaitLocked(4 * c.roundTrip)
 	}
 	return i >= 0
+}
+
+// awaitLocked allows the member this much more time to replace a connection.
+func (p *pool) awaitLocked(d time.Duration) {
+	if until := time.Now().Add(d); until.After(p.emptied) {
+		p.emptied = until
+	}
+}
+
+// silent notes a late response. If a NAT has dropped the connections, the member first has to miss a pong.
+func (p *pool) silent() {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.awaitLocked(pingEvery/standing + replyTimeout)
 }
 
 // take returns the connection that is most likely alive, or nil.
@@ -235,6 +250,7 @@ func (p *pool) deliver(ctx context.Context, f frame, others *replicas) net.Conn 
 			}
 		case <-late:
 			late = nil
+			p.silent()
 		case <-news:
 		case <-recheck:
 		case <-ctx.Done():
