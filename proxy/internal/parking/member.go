@@ -102,7 +102,8 @@ func (m *member) round(ctx context.Context, hubs []tunnels.Hub, gateway string, 
 	var work sync.WaitGroup
 	for _, hub := range hubs {
 		for _, address := range hub.Addresses {
-			targets = append(targets, &target{member: m, hub: hub.Name, address: address, gateway: gateway, carry: carry, restart: restart, work: &work})
+			t := &target{member: m, hub: hub.Name, address: address, gateway: gateway, carry: carry, restart: restart, work: &work}
+			targets = append(targets, t)
 		}
 	}
 	m.targets.Store(&targets)
