@@ -4,6 +4,7 @@ import (
 	"context"
 	"crypto/tls"
 	"encoding/binary"
+	"errors"
 	"fmt"
 	"io"
 	"net"
@@ -97,7 +98,7 @@ func readFrame(r io.Reader) (frame, error) {
 	}
 	f := frame{kind: kind(head[0]), number: binary.BigEndian.Uint16(head[1:]), payload: make([]byte, size)}
 	if _, err := io.ReadFull(r, f.payload); err != nil {
-		return frame{}, fmt.Errorf("incomplete frame: %v", err) // not %w: a second attempt would be out of step
+		return frame{}, errors.New("incomplete frame: " + err.Error()) // not wrapped: a second attempt would be out of step
 	}
 	return f, nil
 }
