@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"isthmus.dev/isthmus/demo/control"
 	"isthmus.dev/isthmus/test/internal/testbed"
 	"isthmus.dev/isthmus/test/internal/traffic"
 )
@@ -87,9 +88,14 @@ func compareWithDirect(b *testing.B, unit string, measure func(path string) floa
 	f.report(b, busy)
 }
 
-// measureIdleTunnel counts at the second gateway while the first carries the control planes' connections.
+// measureIdleTunnel counts at one gateway. It stops the control planes, whose heartbeats pass through the tunnel.
 func measureIdleTunnel(b *testing.B, nat *testbed.NAT) {
 	const period, gateways = time.Minute, 2
+	for _, cluster := range []string{"east", "north"} {
+		injectFault(b, nat.Bed, control.Kill, cluster+"/controlplane")
+		defer injectFault(b, nat.Bed, control.Restore, cluster+"/controlplane")
+	}
+	time.Sleep(10 * time.Second) // for the spare connections to end
 	f, busy := figures{}, load()
 	before := nat.MemberBytes(b)
 	time.Sleep(period)
