@@ -291,7 +291,7 @@ func (h *hub) sendPorts(ctx context.Context, l *link) {
 			f.payload = binary.BigEndian.AppendUint16(f.payload, number)
 		}
 		h.mu.Unlock()
-		if h.member.draining.Err() != nil || l.send(f) != nil { // an open connection would delay Envoy's drain
+		if h.member.draining.Err() != nil && len(f.payload) == 0 || l.send(f) != nil { // an open connection would delay Envoy's drain
 			return
 		}
 	}
@@ -309,7 +309,8 @@ func (h *hub) drain(ctx context.Context) {
 		if !alone || p.OtherHub {
 			p.withdrawn, pools = alone, append(pools, p.pool)
 			h.setOpen(p, p.listener != nil && !alone)
-			p.refuse()
+			// A load balancer may keep sending the member here, and only here.
+			p.refuse(func() bool { return alone || h.replicas.holder(p.Port, nil) != "" })
 		}
 	}
 	h.mu.Unlock()

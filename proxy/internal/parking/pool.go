@@ -44,14 +44,14 @@ type pool struct {
 	waiting   atomic.Int32
 	filled    func() // called when the first connection is parked
 
-	mu      sync.Mutex // guards the following
-	idle    []*parked  // the last has spoken last
-	emptied time.Time  // when the connection that left last could have been replaced
-	refusal error      // set once this replica leaves the member to the others
+	mu      sync.Mutex  // guards the following
+	idle    []*parked   // the last has spoken last
+	emptied time.Time   // when the connection that left last could have been replaced
+	refuses func() bool // whether this replica leaves the member to the others
 }
 
 func newPool(ctx context.Context, c tunnels.Carried, filled func()) *pool {
-	p := &pool{Carried: c, available: make(chan struct{}, maxParked), filled: filled}
+	p := &pool{Carried: c, available: make(chan struct{}, maxParked), filled: filled, refuses: func() bool { return false }}
 	p.ctx, p.close = context.WithCancel(ctx)
 	p.controlPlanes, p.evacuate = context.WithCancel(p.ctx)
 	return p
@@ -98,8 +98,8 @@ func (p *pool) add(c *parked) error {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	switch {
-	case p.refusal != nil:
-		return p.refusal
+	case p.refuses():
+		return errors.New("this replica is draining")
 	case len(p.idle) >= maxParked:
 		return fmt.Errorf("cluster %q has parked %d connections, which is the limit", p.Name, maxParked)
 	}
@@ -155,17 +155,17 @@ func (p *pool) lastParked(now time.Time) (time.Time, bool) {
 	switch {
 	case len(p.idle) > 0:
 		return now, true
-	case p.refusal != nil:
+	case p.refuses():
 		return time.Time{}, false
 	}
 	return p.emptied, false
 }
 
-// refuse makes the member park its next connections elsewhere.
-func (p *pool) refuse() {
+// refuse makes the member park its next connections elsewhere, whenever the condition holds.
+func (p *pool) refuse(while func() bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	p.refusal = errors.New("this replica is draining")
+	p.refuses = while
 }
 
 // release closes the parked connections.

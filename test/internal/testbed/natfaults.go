@@ -51,6 +51,11 @@ func (n *NAT) Faults() []NATFault {
 		{"hub-with-clients-killed", false, []string{"north"}, stopHub(syscall.SIGKILL)},
 		{"hub-with-parked-stopped", true, []string{"west"}, stopHub(syscall.SIGTERM)},
 		{"hub-with-clients-stopped", true, []string{"north"}, stopHub(syscall.SIGTERM)},
+		{"hub-stopped-before-withdrawal", false, []string{"west"}, func(tb testing.TB) func() {
+			defer n.Balance(tb)
+			n.Hub.Stop(tb, syscall.SIGTERM)
+			return func() { n.Hub.Start(tb) }
+		}},
 		{"member-killed", false, nil, stopMember(syscall.SIGKILL)},
 		{"member-stopped", true, nil, stopMember(syscall.SIGTERM)},
 		{"mappings-forgotten", false, nil, forget(false)},
