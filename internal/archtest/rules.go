@@ -13,7 +13,7 @@ var Pure = []string{
 	"controlplane/translate/build", "controlplane/explain", "controlplane/allocate", "controlplane/analyze", "controlplane/stat", "controlplane/forecast", "controlplane/internal/drain", "controlplane/internal/attach", "controlplane/internal/owners", "controlplane/inject",
 	"controlplane/metric", "controlplane/telemetry", "proxy/bootstrap", "proxy/metrics", "trust/anchor", "trust/bundle", "trust/rotation", "xds", "demo/topology", "demo/story/meter",
 	"dashboard/view", "config/draft", "proxy/entry", "controlplane/trace", "controlplane/event", "controlplane/internal/edgeproxy",
-	"controlplane/internal/podslot", "internal/settings", "federation/internal/edition", "controlplane/internal/backendtls",
+	"controlplane/internal/podslot", "internal/settings", "federation/internal/edition", "internal/tunnels", "controlplane/internal/backendtls",
 }
 
 // Rooms are the top-level folders, from the top down. Rooms in one line stand side by
@@ -216,6 +216,9 @@ const nowhere = ""
 func roomOf(pkg string) string {
 	if matches(pkg, "internal/rpc/...") { // generated from api/rpc
 		return "api"
+	}
+	if pkg == "internal/tunnels" { // extends package mesh without exporting more names
+		return "mesh"
 	}
 	if top, _, _ := strings.Cut(pkg, "/"); levelOf(top) >= 0 {
 		return top

@@ -27,6 +27,7 @@ var portTables = []struct {
 		{"15020", "Prometheus", "Metrics, at `/metrics` and `/stats/prometheus`. On Kubernetes; elsewhere only with `--metrics`."},
 		{"15021", "kubelet", "Readiness probe, `/healthz/ready`. Only on Kubernetes."},
 		{"15443", "other clusters", "All cross-cluster traffic, routed by SNI. The Service `isthmus-gateway` exposes it. A hub's gateways also connect to each other here."},
+		{"15500 15509", "other clusters", "Only on a [hub](../tasks/behind-nat.md): the first and last port of the usual range in `gateway.hubPorts`. Each leads to one member."},
 	}},
 	{"## Edge proxy ports\n\nThe edge proxy also listens at one port for each imported TCP port, in the range `edge.ports` (20000-29999 by default).", "Port | Clients | Purpose", [][3]string{
 		{"15008", "east-west gateways", "mTLS traffic from other clusters to exported pods without a sidecar."},
