@@ -31,7 +31,7 @@ TESTS_lab := $(TESTS_lab)|StatefulSetAndMemoryLimit|ProxyImage
 TESTS_install := Install|ChartOptions|CNI|DeclaredJoin|FirstCommands|DNSPatchAddsAndRemovesClustersetZone
 TESTS_guides := Guide|Readme|Operate|Analyze|MoveFromIstio|IstiosProtectionsSurviveAnInstallation
 TESTS_gateways := GatewayAPI|GatewayBehindHAProxy|Ingress|Provisioner|DashboardBehindGateway|SharedDashboard
-TESTS_faults := Replicas|NothingIsLost|ReplaceEveryCluster|TrafficStaysInsideRegionBoundary
+TESTS_faults := Replicas|NothingIsLost|ReplaceEveryCluster|TrafficStaysInsideRegionBoundary|BehindNAT
 TESTS_upgrade := UpgradeAndRollback
 TESTS_listed := $(TESTS_lab)|$(TESTS_install)|$(TESTS_guides)|$(TESTS_gateways)|$(TESTS_faults)|$(TESTS_upgrade)
 
