@@ -19,6 +19,8 @@ type Gateways struct {
 	// Find is platform.Cluster.Gateways.
 	Find  func(ctx context.Context, given []string) ([]string, error)
 	Peers *peers.Core
+	// DeclaredHubs is set if the platform's configuration names this cluster's hubs, and would undo UseHubs.
+	DeclaredHubs bool
 }
 
 // SetGateways sets this cluster's addresses.
@@ -43,6 +45,9 @@ func (g Gateways) SetGateways(ctx context.Context, r *adminrpc.GatewayAddresses)
 
 // UseHubs replaces this cluster's addresses by ports at hubs.
 func (g Gateways) UseHubs(ctx context.Context, r *addressadmin.UseHubsRequest) (*addressadmin.UseHubsResponse, error) {
+	if g.DeclaredHubs {
+		return nil, hint.Wrap(hint.Code(errors.New("the Helm value gateway.via names this cluster's hubs"), "usage"), "change that value instead")
+	}
 	gateways, err := g.Peers.Hubs().Use(ctx, r.GetHubs())
 	return &addressadmin.UseHubsResponse{Addresses: addresses(&mesh.Member{Gateways: gateways})}, err
 }

@@ -9,6 +9,7 @@ import (
 	"net"
 	"net/netip"
 	"os"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"syscall"
@@ -164,7 +165,7 @@ func (t *target) park(ctx context.Context) (*link, error) {
 	}
 	verdict, err := l.receive(replyTimeout)
 	if err == nil && verdict.kind != accepted {
-		err = fmt.Errorf("the hub refused: %.200q", verdict.payload)
+		err = fmt.Errorf("the hub refused: %.200s", verdict.payload)
 	}
 	if err != nil {
 		_ = l.raw.Close()
@@ -177,7 +178,7 @@ func (t *target) park(ctx context.Context) (*link, error) {
 func (t *target) note(ctx context.Context, err error) {
 	var now string
 	if err != nil {
-		now = fmt.Sprintf("%s: %.300v", t.address, err)
+		now = strings.ToValidUTF8(fmt.Sprintf("%s: %.300v", t.address, err), "?") // or the report could not be encoded
 	}
 	// Only the first reason is kept, because reasons name ephemeral ports and each new one is reported.
 	if before := t.failure.Load(); ctx.Err() != nil || before != nil && (*before == "") == (now == "") {
