@@ -88,6 +88,7 @@ func TestClusterBehindNAT(t *testing.T) {
 	}
 	servedBy("west/till-1")
 	keepsCloses(t, nat)
+	bothBehindNAT(t, d, nat, client)
 
 	unharmed(t, client, nil, func() {
 		d.isthmus(t, "west", "cluster", "set-gateway", "--via", "east,north")
@@ -104,6 +105,7 @@ func TestClusterBehindNAT(t *testing.T) {
 	nat.Await(t, "east", `hub "east" has no free port`, "cluster", "token", "create", "shop-2", "--via", "east")
 
 	nat.Server(t, "east", "till", "till-2")
+	splitsByWeight(t, d, client)
 	unharmed(t, client, nil, func() { d.isthmus(t, "east", "cluster", "drain", "--yes") })
 	servedBy("west/till-1")
 	nat.Member.Stop(t, syscall.SIGKILL)
@@ -117,6 +119,53 @@ func TestClusterBehindNAT(t *testing.T) {
 	d.isthmus(t, "east", "cluster", "evict", "west", "--yes")
 	nat.Await(t, "east", `(?m)^ok +hub: this hub carries no member`, "check")
 	d.isthmus(t, "east", "cluster", "token", "create", "shop-2", "--via", "east")
+}
+
+// bothBehindNAT moves north behind east too, has it and west call each other, and gives it its own address back.
+func bothBehindNAT(t *testing.T, d *demo, nat *testbed.NAT, client *testbed.Pod) {
+	t.Helper()
+	nat.Await(t, "north", ":15501 via east", "cluster", "set-gateway", "--via", "east")
+	nat.Server(t, "north", "stock", "stock-1")
+	for service, from := range map[string]*testbed.Pod{"till": client, "stock": nat.Client(t, "west", "client")} {
+		run := from.Start(t, traffic.Config{Host: testbed.Host(service), Rate: natRate})
+		testbed.AwaitSteady(t, run, natRate)
+		run.Stop(t)
+	}
+	nat.Await(t, "west", `north +member +ready .*:15501 via east`, "cluster", "list")
+	d.isthmus(t, "north", "cluster", "set-gateway", nat.Node(t, "north").Addr.String()+":15443")
+	nat.Await(t, "east", `(?m)^ok +hub: .*1 of 2 ports are free`, "check")
+}
+
+const tillSplit = `
+apiVersion: networking.istio.io/v1
+kind: DestinationRule
+metadata: {name: till, namespace: shop}
+spec:
+  host: till.shop.svc.clusterset.local
+  subsets: [{name: east, labels: {topology.istio.io/cluster: east}}, {name: west, labels: {topology.istio.io/cluster: west}}]
+---
+apiVersion: networking.istio.io/v1
+kind: VirtualService
+metadata: {name: till, namespace: shop}
+spec:
+  hosts: [till.shop.svc.clusterset.local]
+  http:
+  - route:
+    - {destination: {host: till.shop.svc.clusterset.local, subset: east}, weight: 20}
+    - {destination: {host: till.shop.svc.clusterset.local, subset: west}, weight: 80}`
+
+// splitsByWeight divides north's requests between the hub and the member that it carries.
+func splitsByWeight(t *testing.T, d *demo, client *testbed.Pod) {
+	t.Helper()
+	d.apply(t, "north", tillSplit)
+	run := client.Start(t, traffic.Config{Host: testbed.Host("till"), Rate: natRate})
+	run.Await(t, "a split of 20 to 80", func(rs traffic.Requests) bool {
+		last := rs.LastStreak(200)
+		east, west := len(last.ServedBy("east/till-2")), len(last.ServedBy("west/till-1"))
+		return east+west == 200 && 25 <= east && east <= 55
+	})
+	run.Stop(t)
+	d.isthmus(t, "north", "delete", "virtualservice", "till", "-n", "shop")
 }
 
 // keepsCloses sends each kind of call through the tunnel. Both ends verify every byte.
