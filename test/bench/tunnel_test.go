@@ -64,7 +64,9 @@ func BenchmarkTunnel(b *testing.B) {
 			return run.Stop(b).Requests.Method(http.MethodGet).Percentile(50).Seconds() * 1000
 		})
 	})
-	b.Run("burst", func(b *testing.B) { measureBurst(b, nat, func() (time.Duration, string) { return download("tunnel-files", 1) }) })
+	b.Run("burst", func(b *testing.B) {
+		measureBurst(b, nat, func() (time.Duration, string) { return download("tunnel-files", 1) })
+	})
 	for _, fault := range nat.Faults() {
 		b.Run(fault.Name, func(b *testing.B) {
 			f, busy := figures{}, load()

@@ -171,7 +171,8 @@ func splitsByWeight(t *testing.T, d *demo, client *testbed.Pod) {
 // keepsCloses sends each kind of call through the tunnel. Both ends verify every byte.
 func keepsCloses(t *testing.T, nat *testbed.NAT) {
 	t.Helper()
-	if _, err := nat.StartResponder(t.Context(), "west", nat.Replica(t, "west", "files", "files-1").Name, func(traffic.Receipt) {}); err != nil {
+	server := nat.Replica(t, "west", "files", "files-1")
+	if _, err := nat.StartResponder(t.Context(), "west", server.Name, func(traffic.Receipt) {}); err != nil {
 		t.Fatal(err)
 	}
 	caller, err := nat.StartCaller(t.Context(), "north", nat.Client(t, "north", "caller").Name)

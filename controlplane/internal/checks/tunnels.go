@@ -93,8 +93,8 @@ func checkCarried(carried []tunnels.Carried, offered tunnels.Ports, reports []*w
 		check.Status, check.Message = health.Warn, fmt.Sprintf("this hub carries %s, and has no free port", several.Of(names, 5))
 		check.Hint = "widen " + setting + " before the next member joins"
 	default:
-		check.Status = health.OK
-		check.Message = fmt.Sprintf("this hub carries %s; %d of %d ports are free", cmp.Or(several.Of(names, 5), "no member"), free, offered.Len())
+		members := cmp.Or(several.Of(names, 5), "no member")
+		check.Status, check.Message = health.OK, fmt.Sprintf("this hub carries %s; %d of %d ports are free", members, free, offered.Len())
 	}
 	return check
 }
