@@ -102,9 +102,8 @@ func (r *process) lead(ctx context.Context) error {
 		Socket: c.socket(adminSocket), Logger: levels.Of(c.Log, "admin"), Registry: settings.Objects, Access: settings.AdminAccess, Snapshot: state.Snapshot, Folded: r.owner.Folded,
 		Federation: federation, Trust: trust, Reckon: core.Reckon, AskRules: core.AskRules, Audit: core.Audit(), OwnAudit: core.OwnAudit(),
 		Workloads: proxies, WorkloadSocket: c.socket(workloadSocket), Proxies: proxies.Proxies, Inspect: r.inspect(), Plan: proxies.XDS.Plan, Secrets: secrets,
-		Lacks: proxies.XDS.Lacks, Machines: enrollment, Listening: listening,
-		Gateways: adminapi.Gateways{Find: cluster.Gateways, Peers: core, DeclaredHubs: c.Kubernetes != nil && c.Kubernetes.Federation.Via != ""},
-		Traffic:  telemetry.Metrics, Look: federation.Look, Traces: metrics.Traces(), Queries: telemetry.Queries(), Tap: telemetry.MeshTap(core),
+		Lacks: proxies.XDS.Lacks, Machines: enrollment, Gateways: newGateways(c, cluster, core), Listening: listening,
+		Traffic: telemetry.Metrics, Look: federation.Look, Traces: metrics.Traces(), Queries: telemetry.Queries(), Tap: telemetry.MeshTap(core),
 		Past: &local.History, Events: events, Observers: metrics.Observers(), Checks: r.allChecks(cluster, local, allocator, core, enrollment, monitor),
 		Remote: remote, Backup: settings.Backup, Record: core.Record, Drain: drain, Transfer: core.Transfer(), Failures: &telemetry.Failures,
 		Roots: adminapi.Roots{Peers: core}, Restores: newRestores(local, core), Inspection: newInspection(local, core, settings),
@@ -123,6 +122,10 @@ func (r *process) lead(ctx context.Context) error {
 		platform.LeaderOnly(func(ctx context.Context) error { return port.Run(ctx, api.Serve, metrics.Serve) }),
 		platform.LeaderOnly(func(ctx context.Context) error { return local.RecordEvents(ctx, core, events) }),
 	)...)
+}
+
+func newGateways(c Config, cluster platform.Cluster, core *peers.Core) adminapi.Gateways {
+	return adminapi.Gateways{Find: cluster.Gateways, Peers: core, DeclaredHubs: c.Kubernetes != nil && c.Kubernetes.Federation.Via != ""}
 }
 
 // newIssuers builds the part that fetches the keys of JWT issuers.
