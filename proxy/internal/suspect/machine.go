@@ -342,9 +342,22 @@ func (m *machine) probed(r result) {
 		if t, ok := m.peers.find(r.peer); ok && known.misconnected && known.probed.Sub(m.moves[r.peer].at) >= reconnectSpacing {
 			m.reconnect(known.probed, t)
 		}
+		if known.verdict != cleared {
+			m.replaceSilent(known.probed, r.peer)
+		}
 		known.verdict, known.refusing, known.misconnected = cleared, false, false
 	case known.verdict == cleared: // a silent peer is judged by its connections
 		known.refusing = false
+	}
+}
+
+// replaceSilent reconnects the slots whose connection through a recovered peer is still silent. After a cut link, TCP repeats its
+// last segment only seconds later. New requests would wait for that, and fail if Envoy's keepalive timeout came first.
+func (m *machine) replaceSilent(now time.Time, recovered peer) {
+	for _, w := range m.waits {
+		if slices.ContainsFunc(w.targets, func(t target) bool { return t.peer == recovered }) {
+			m.reconnect(now, w.targets[len(w.targets)-1])
+		}
 	}
 }
 

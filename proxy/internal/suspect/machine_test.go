@@ -105,6 +105,18 @@ func TestSuspectReturnsOnlyAfterAProbe(t *testing.T) {
 	r.pass(probeSpacing).want(t, "")
 }
 
+// After a cut, TCP repeats its last segment only seconds later, and Envoy may give up on the connection before that.
+func TestRecoveredGatewayGetsNewConnectionsForSilentOnes(t *testing.T) {
+	for replied, want := range map[bool]string{false: "reconnect slot", true: ""} {
+		r := newRun(gateway, slot)
+		r.pass(2*time.Second).want(t, "suspect gateway")
+		if r.alive[gateway.peer] = true; replied {
+			r.reply()
+		}
+		r.pass(probeTimeout).want(t, want)
+	}
+}
+
 func TestSuspectIsForgottenWithItsEndpoint(t *testing.T) {
 	r := newRun(pod)
 	r.pass(time.Second).want(t, "suspect endpoint")
