@@ -841,7 +841,10 @@ type HealthReport struct {
 	// The proxy has IPv6, and a route to each member in its configuration whose gateways have only IPv6 addresses.
 	Ipv6 bool `protobuf:"varint,8,opt,name=ipv6,proto3" json:"ipv6,omitempty"`
 	// Set by the east-west gateways of a hub, and of a cluster that hubs carry.
-	Tunnels       *TunnelReport `protobuf:"bytes,9,opt,name=tunnels,proto3" json:"tunnels,omitempty"`
+	Tunnels *TunnelReport `protobuf:"bytes,9,opt,name=tunnels,proto3" json:"tunnels,omitempty"`
+	// Set by an east-west gateway that missed a change of endpoints while it was disconnected, once it has the new ones. It may have
+	// led connections to pods that stood in, so other clusters must reconnect.
+	CaughtUp      bool `protobuf:"varint,10,opt,name=caught_up,json=caughtUp,proto3" json:"caught_up,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -937,6 +940,13 @@ func (x *HealthReport) GetTunnels() *TunnelReport {
 		return x.Tunnels
 	}
 	return nil
+}
+
+func (x *HealthReport) GetCaughtUp() bool {
+	if x != nil {
+		return x.CaughtUp
+	}
+	return false
 }
 
 type TunnelReport struct {
@@ -1535,7 +1545,7 @@ const file_api_workload_workload_proto_rawDesc = "" +
 	"\x04port\x18\x03 \x01(\rR\x04port\"C\n" +
 	"\x06Bundle\x12\x14\n" +
 	"\x05roots\x18\x01 \x03(\fR\x05roots\x12#\n" +
-	"\rtrust_domains\x18\x02 \x03(\tR\ftrustDomains\"\xfc\x02\n" +
+	"\rtrust_domains\x18\x02 \x03(\tR\ftrustDomains\"\x99\x03\n" +
 	"\fHealthReport\x12\x14\n" +
 	"\x05ready\x18\x01 \x01(\bR\x05ready\x12\x18\n" +
 	"\amessage\x18\x02 \x01(\tR\amessage\x125\n" +
@@ -1546,7 +1556,9 @@ const file_api_workload_workload_proto_rawDesc = "" +
 	"drainRound\x12C\n" +
 	"\fload_failure\x18\a \x01(\v2 .isthmus.workload.v1.LoadFailureR\vloadFailure\x12\x12\n" +
 	"\x04ipv6\x18\b \x01(\bR\x04ipv6\x12;\n" +
-	"\atunnels\x18\t \x01(\v2!.isthmus.workload.v1.TunnelReportR\atunnels\"\xf9\x01\n" +
+	"\atunnels\x18\t \x01(\v2!.isthmus.workload.v1.TunnelReportR\atunnels\x12\x1b\n" +
+	"\tcaught_up\x18\n" +
+	" \x01(\bR\bcaughtUp\"\xf9\x01\n" +
 	"\fTunnelReport\x12K\n" +
 	"\bfailures\x18\x01 \x03(\v2/.isthmus.workload.v1.TunnelReport.FailuresEntryR\bfailures\x12\x18\n" +
 	"\aaddress\x18\x02 \x01(\tR\aaddress\x12\x1e\n" +

@@ -16,10 +16,11 @@ type GatewayState struct {
 	Draining bool
 }
 
-// gatewayReport is the part of a gateway's report that concerns draining.
+// gatewayReport is the part of a gateway's report that can make other clusters reconnect.
 type gatewayReport struct {
-	ready bool
-	round uint32 // 0 unless the gateway drains
+	ready    bool
+	round    uint32 // 0 unless the gateway drains
+	caughtUp bool
 }
 
 func gatewayReportOf(r *workload.HealthReport) gatewayReport {
@@ -27,7 +28,7 @@ func gatewayReportOf(r *workload.HealthReport) gatewayReport {
 	if round == 0 && r.GetMessage() == "draining" {
 		round = 1 // a gateway of an earlier release, or one that was drained through its socket
 	}
-	return gatewayReport{ready: r.GetReady() && round == 0, round: round}
+	return gatewayReport{ready: r.GetReady() && round == 0, round: round, caughtUp: r.GetCaughtUp()}
 }
 
 // gateways follows the east-west gateways that are connected.
@@ -58,7 +59,7 @@ func (g *gateways) set(stream uint64, report gatewayReport) {
 	last := draining && !ready
 	// While the last gateway drains, clients that have another exporter leave at once. The others would only come back to
 	// the same gateway, so they are not asked again until another one is ready.
-	if last != g.state.Draining && draining || report.round > before.round && ready {
+	if last != g.state.Draining && draining || report.round > before.round && ready || report.caughtUp && !before.caughtUp {
 		g.state.Reconnects++
 	}
 	g.state.Draining = last

@@ -35,6 +35,7 @@ type XDS interface {
 	State() xds.State
 	Listeners() error
 	Behind() []string
+	CaughtUp() bool
 	Secrets() *workload.Secrets
 	Watch(context.Context) <-chan struct{}
 }
@@ -222,6 +223,7 @@ func (h *Monitor) secrets() *workload.Secrets {
 // compose makes a report of what was found.
 func (h *Monitor) compose(why error) *workload.HealthReport {
 	report := &workload.HealthReport{Behind: h.cfg.XDS.Behind(), Secrets: h.secrets(), Ipv6: h.cfg.IPv6 != nil && h.cfg.IPv6.Usable()}
+	report.CaughtUp = h.cfg.Kind == mesh.EastWest && h.cfg.XDS.CaughtUp()
 	if h.cfg.Loads != nil {
 		report.LoadFailure = h.cfg.Loads.LastFailure()
 	}

@@ -80,7 +80,8 @@ type Proxy struct {
 	envoyLive atomic.Pointer[envoyReport]      // the latest report; nil: Envoy is not connected
 	doubtful  atomic.Pointer[[]string]         // verdict.behind
 	uptaken   atomic.Pointer[workload.Secrets] // uptake.message
-	doubted   bell.Bell                        // rung when either changes
+	doubted   bell.Bell                        // rung when either changes, or CaughtUp does
+	catchUp   catchUp
 	counters  counters
 	reports   chan envoyReport
 
@@ -235,10 +236,14 @@ func (h *Proxy) settle() {
 	h.link.send(answers...)
 	h.tellDoubt()
 	h.tellUptake()
+	h.tellCatchUp()
 }
 
 // take takes what happened on the stream to the control plane.
 func (h *Proxy) take(e linkEvent) {
+	if !h.Connected() {
+		h.catchUp.resumed = time.Now()
+	}
 	switch {
 	case e.stream != nil:
 		h.link.opened(e.stream)
@@ -257,6 +262,7 @@ func (h *Proxy) take(e linkEvent) {
 
 // receive applies one response. A response that is not well formed is refused at once.
 func (h *Proxy) receive(resp xds.Response) {
+	h.compareEndpoints(resp)
 	if err := h.client.Receive(resp); err != nil {
 		h.cfg.Log.Warn("rejected an xDS response from the control plane", "type", resp.TypeURL, "err", err)
 		if req, ok := h.client.Nack(resp.TypeURL, err.Error()); ok {
@@ -400,7 +406,7 @@ func (h *Proxy) Behind() []string { return *h.doubtful.Load() }
 // Secrets returns the certificate and trust anchors that Envoy has acknowledged. The caller must not change them.
 func (h *Proxy) Secrets() *workload.Secrets { return h.uptaken.Load() }
 
-// Watch signals each change of Behind or Secrets, as bell.Bell.Watch does.
+// Watch signals each change of Behind, CaughtUp or Secrets, as bell.Bell.Watch does.
 func (h *Proxy) Watch(ctx context.Context) <-chan struct{} { return h.doubted.Watch(ctx) }
 
 // Connected reports whether the control plane is responding.
