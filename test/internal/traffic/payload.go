@@ -12,6 +12,9 @@ import (
 // Marker occurs every 32 bytes in a call's payload, so a packet capture can tell whether calls travel in plaintext.
 const Marker = "isthmus-payload:"
 
+// NoClose is in the error of a call whose payload arrived whole, but was not followed by the end of the stream.
+const NoClose = "every byte arrived, but no close"
+
 const (
 	chunkSize = 32 << 10
 	// SlowTime is how long a slow reader or writer pauses in all, over its first slowChunks chunks.
@@ -74,9 +77,15 @@ func (p payload) verifyAll(r io.Reader) error {
 	if err := p.verify(r); err != nil {
 		return err
 	}
-	n, err := io.Copy(io.Discard, r)
-	if n > 0 {
+	return verifyEnd(r)
+}
+
+func verifyEnd(r io.Reader) error {
+	switch n, err := io.Copy(io.Discard, r); {
+	case n > 0:
 		return errCorrupt
+	case err != nil:
+		return fmt.Errorf("%s: %w", NoClose, err)
 	}
-	return err
+	return nil
 }

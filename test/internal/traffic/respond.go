@@ -31,9 +31,10 @@ type Receipt struct {
 // Stage is how much of a request has arrived.
 type Stage string
 
-// The stages. A request that breaks off gets no second receipt.
+// The stages. A request that breaks off gets no second receipt. Unclosed follows 5 s of waiting for the end of a whole payload.
 const (
 	Begun    Stage = "begun"
+	Unclosed Stage = "unclosed"
 	Complete Stage = "complete"
 	Corrupt  Stage = "corrupt"
 )
@@ -123,11 +124,12 @@ func (r Responder) converse(stream io.ReadWriter, a Answer) error {
 func (r Responder) take(o Order, in io.Reader, a Answer) error {
 	a.Server = r.Name
 	r.Report(Receipt{o.ID, a, Begun})
-	verify := payload{id: o.ID, size: o.Up}.verifyAll
-	if o.Kind == CallWebSocket || o.Kind == CallTLS { // their clients do not half-close
-		verify = payload{id: o.ID, size: o.Up}.verify
+	err := payload{id: o.ID, size: o.Up}.verify(in)
+	if err == nil && o.Kind != CallWebSocket && o.Kind != CallTLS { // their clients do not half-close
+		late := time.AfterFunc(5*time.Second, func() { r.Report(Receipt{o.ID, a, Unclosed}) })
+		err = verifyEnd(in)
+		late.Stop()
 	}
-	err := verify(in)
 	switch {
 	case err == nil:
 		r.Report(Receipt{o.ID, a, Complete})

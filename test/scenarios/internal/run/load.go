@@ -224,6 +224,9 @@ func (l *load) send(ctx context.Context, s *source, hold bool) oracle.Call {
 	c.End = time.Now()
 	l.mu.Lock()
 	defer l.mu.Unlock()
+	if got := l.receipts[id]; c.Err != "" && len(got) > 0 && got[len(got)-1].Stage == traffic.Unclosed {
+		c.Err += "; at the server, " + traffic.NoClose
+	}
 	l.calls = append(l.calls, c)
 	return c
 }
