@@ -82,8 +82,12 @@ spec:
 			return wants(out, err, "VirtualService")
 		})
 		entry := fmt.Sprintf("{apiVersion: networking.istio.io/v1, kind: ServiceEntry, metadata: {name: claim, namespace: %s}, spec: {hosts: [%s], ports: [{number: 80, name: http, protocol: HTTP}]}}", bare, host)
-		if _, err := c.tryIsthmus(t, entry, "apply", "-f", "-"); err == nil {
-			t.Error("a ServiceEntry may claim the Service's name")
-		}
+		c.isthmus(t, entry, "apply", "-f", "-")
+		t.Cleanup(func() { c.kubectl(t, "-n", bare, "delete", "serviceentry", "claim") })
+		eventually(t, "a ServiceEntry cannot claim the Service's name", func() error {
+			out, err := c.tryIsthmus(t, "", "analyze", "-n", bare)
+			return wants(out, err, "Service "+ns+"/reviews takes precedence for all clients")
+		})
+		c.shell(t, ns, "tools", "curl -sSf -m 5 -H 'Host: "+host+"' http://reviews/", "by-the-rule")
 	})
 }
