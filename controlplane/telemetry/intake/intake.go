@@ -101,7 +101,8 @@ func (s *Server) Report(stream workloadrpc.Traffic_ReportServer) error {
 		return err
 	}
 	self, _ := s.config.Party(proxy)
-	s.cluster.Store(&self.Cluster)
+	cluster := self.Cluster // a copy, because self is written below while Run reads this
+	s.cluster.Store(&cluster)
 	s.streams.Add(1)
 	defer s.streams.Add(-1)
 	var ear hearer
