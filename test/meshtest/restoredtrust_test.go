@@ -103,7 +103,10 @@ func TestRestoredMemberTrustsNoOneUntilTheAuthorityResponds(t *testing.T) {
 	t.Parallel()
 	m := meshtest.Start(t, meshtest.Clusters("east", "west", "north"))
 	east, west := m.Cluster("east"), m.Cluster("west")
+	until(t, "north at west", func() bool { return memberState(t, west, "north") != "absent" })
 	old := backUp(t, west)
+	// A running north can receive its eviction, and would pass it to the restored west.
+	m.Cluster("north").Stop()
 	evictNow(t, east, "north")
 	east.Stop()
 	restoreAsIs(t, west, old, time.Now())
