@@ -51,3 +51,33 @@ func TestOutageCountsForAWeekAfterItEnds(t *testing.T) {
 		}
 	})
 }
+
+func TestRenewalIsRetriedWithinSecondsOfExpiry(t *testing.T) {
+	dir := t.TempDir()
+	expiry := found(t).join("west", dir).Issuer().Certificate.NotAfter
+	synctest.Test(t, func(t *testing.T) {
+		// After ten hours of failures, the next attempt may be an hour away.
+		ahead := time.Until(expiry) - 10*time.Hour
+		now := func() time.Time { return time.Now().Add(ahead) }
+		m, err := membership.Open(membership.Config{Dir: dir, Now: now})
+		must(t, err)
+		ctx, cancel := context.WithTimeout(t.Context(), 12*time.Hour)
+		defer cancel()
+		var before int
+		var late []time.Duration
+		must(t, m.Run(ctx, func(context.Context, []byte) ([][]byte, error) {
+			if m.Expired() {
+				late = append(late, now().Sub(expiry))
+			} else {
+				before++
+			}
+			return nil, errors.New("unreachable")
+		}))
+		if before < 10 || before > 25 {
+			t.Errorf("%d attempts in the ten hours before the expiry, want about one an hour", before)
+		}
+		if len(late) < 2 || late[1] > time.Second {
+			t.Errorf("the first attempts came %v after the expiry, want two within a second", late[:min(len(late), 2)])
+		}
+	})
+}

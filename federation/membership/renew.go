@@ -57,7 +57,7 @@ func (m *Membership) Run(ctx context.Context, ask func(ctx context.Context, csr 
 			}
 			pause, warned = retry.Next(), true
 		default:
-			pause = routine.Next()
+			pause = m.endByExpiry(routine.Next())
 			m.log.Warn("cannot renew the intermediate CA, retrying", "in", pause.Round(time.Second), "err", err)
 		}
 		select {
@@ -90,6 +90,15 @@ func (m *Membership) untilDue() time.Duration {
 		}
 	}
 	return renewCheck
+}
+
+// endByExpiry shortens a pause so that it ends just after the intermediate CA expires. No stream to the authority cluster can open
+// from then on, so nothing would call RenewSoon when that cluster returns.
+func (m *Membership) endByExpiry(pause time.Duration) time.Duration {
+	if s := m.standing.Load(); s != nil {
+		return min(pause, s.issuer.Certificate.NotAfter.Sub(m.now())+followAgain)
+	}
+	return pause
 }
 
 // provingIssuer is issuer for the leaf that other members see. Once the intermediate has expired, that leaf outlives it.
