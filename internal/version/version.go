@@ -16,7 +16,7 @@ var (
 
 // Envoy is the version of Envoy this build is written for and tested with. Another one is refused: the xDS it accepts
 // and the names of its statistics are part of what Isthmus relies on.
-const Envoy = "1.40.0"
+const Envoy = "1.40.2"
 
 // Info describes one build. Its JSON form is printed by `isthmus version -o json`: fields are added, never changed.
 type Info struct {
