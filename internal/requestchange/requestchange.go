@@ -2,6 +2,7 @@
 package requestchange
 
 import (
+	"slices"
 	"strings"
 
 	routev3 "github.com/envoyproxy/go-control-plane/envoy/config/route/v3"
@@ -10,24 +11,35 @@ import (
 )
 
 // OfRoute splits a Route.
-func OfRoute(encoded []byte) (change, rest []byte) { return split(encoded, (*routev3.Route)(nil)) }
+func OfRoute(encoded []byte) (change, rest []byte) {
+	return split(encoded, (*routev3.Route)(nil), headers)
+}
 
 // OfAction splits a RouteAction.
 func OfAction(encoded []byte) (change, rest []byte) {
-	return split(encoded, (*routev3.RouteAction)(nil))
+	return split(encoded, (*routev3.RouteAction)(nil), rewrite)
 }
 
 // OfShare splits a ClusterWeight.
 func OfShare(encoded []byte) (change, rest []byte) {
-	return split(encoded, (*routev3.WeightedCluster_ClusterWeight)(nil))
+	return split(encoded, (*routev3.WeightedCluster_ClusterWeight)(nil), headers, rewrite)
 }
 
+// HeadersOfShare is OfShare, but leaves the host rewrite in the rest.
+func HeadersOfShare(encoded []byte) (change, rest []byte) {
+	return split(encoded, (*routev3.WeightedCluster_ClusterWeight)(nil), headers)
+}
+
+// The parts of the field names that change a request.
+const headers, rewrite = "request_headers_", "_rewrite"
+
 // split takes a message that this process has encoded. An empty result is nil.
-func split(encoded []byte, of proto.Message) (change, rest []byte) {
+func split(encoded []byte, of proto.Message, parts ...string) (change, rest []byte) {
 	fields := of.ProtoReflect().Descriptor().Fields()
 	for len(encoded) > 0 {
 		number, _, size := protowire.ConsumeField(encoded)
-		if name := string(fields.ByNumber(number).Name()); strings.HasPrefix(name, "request_headers_") || strings.Contains(name, "_rewrite") {
+		name := string(fields.ByNumber(number).Name())
+		if slices.ContainsFunc(parts, func(part string) bool { return strings.Contains(name, part) }) {
 			change = append(change, encoded[:size]...)
 		} else {
 			rest = append(rest, encoded[:size]...)

@@ -9,6 +9,7 @@ import (
 	"strconv"
 	"strings"
 
+	"isthmus.dev/isthmus/internal/boundary"
 	"isthmus.dev/isthmus/mesh"
 )
 
@@ -153,4 +154,19 @@ func CarriedBy(t *mesh.Trust, hub mesh.ClusterName) (all []Carried) {
 		}
 	}
 	return all
+}
+
+// HubsOutside returns the hubs that boundaries exclude, of another member that they allow. This cluster is never one of them,
+// because the traffic starts here.
+func HubsOutside(t *mesh.Trust, member mesh.ClusterName, l boundary.List) (hubs []string) {
+	m, ok := t.Member(member)
+	if !ok || member == t.Self || l.Excludes(string(member), m.Region) != "" {
+		return nil
+	}
+	for _, tunnel := range m.Via {
+		if hub, ok := t.Member(tunnel.Hub); ok && hub.Name != t.Self && l.Excludes(string(hub.Name), hub.Region) != "" {
+			hubs = append(hubs, string(hub.Name))
+		}
+	}
+	return hubs
 }
