@@ -5,7 +5,6 @@ import (
 	"crypto/tls"
 	"fmt"
 	"net"
-	"net/http"
 	"strings"
 	"testing"
 	"time"
@@ -22,10 +21,10 @@ func security(kind, namespace, name, spec string) string {
 func guarded(t *testing.T, policies string) (l *lab, at func(port int) string) {
 	t.Helper()
 	l = newLab(t)
-	west := l.cluster("west", podIP(1))
+	west := l.cluster("west", l.podIP(1))
 	west.Config.Rules = compiled(t, policies)
 	l.server(west, 0)
-	return l, func(port int) string { return fmt.Sprintf("%s:%d", podIP(1), port) }
+	return l, func(port int) string { return fmt.Sprintf("%s:%d", l.podIP(1), port) }
 }
 
 func id(cluster, namespace, account string) string {
@@ -34,6 +33,7 @@ func id(cluster, namespace, account string) string {
 
 // TestWhoMayCall: what policies say is what a real Envoy does, to callers of this cluster and of others.
 func TestWhoMayCall(t *testing.T) {
+	parallel(t)
 	l, at := guarded(t, security("AuthorizationPolicy", "shop", "bank", "{rules: [{from: [{source: {namespaces: [bank]}}]}]}")+
 		security("AuthorizationPolicy", "isthmus-system", "thieves", "{action: DENY, rules: [{from: [{source: {principals: [cluster.local/ns/bank/sa/thief]}}]}]}")+
 		security("AuthorizationPolicy", "shop", "watched", "{action: AUDIT, rules: [{from: [{source: {serviceAccounts: [bank/teller]}}]}]}"))
@@ -90,6 +90,7 @@ func (l *lab) greeted(addr, uri string) string {
 
 // TestClearText: STRICT, which is the default, takes mTLS alone; PERMISSIVE both, and policies hold for who has no identity.
 func TestClearText(t *testing.T) {
+	parallel(t)
 	t.Run("by default", func(t *testing.T) {
 		l, at := guarded(t, "")
 		if got := l.plain(at(httpPort)); got != "refused" {
@@ -118,7 +119,7 @@ func TestClearText(t *testing.T) {
 
 // plain sends a request in clear text and gives the status, or "refused".
 func (l *lab) plain(url string) string {
-	resp, err := http.Get("http://" + url)
+	resp, err := l.http.Get("http://" + url)
 	if err != nil {
 		return "refused"
 	}

@@ -35,9 +35,10 @@ spec:
 `
 
 func TestOwnersRouteAppliesInImportersEnvoy(t *testing.T) {
+	parallel(t)
 	l, app := newLab(t), newBytesApp(t)
 	l.apps = map[uint32]string{httpPort: app.ln.Addr().String()}
-	west, north := l.cluster("west", podIP(1)), l.cluster("north", podIP(2))
+	west, north := l.cluster("west", l.podIP(1)), l.cluster("north", l.podIP(2))
 	for _, exporter := range []*scene{west, north} {
 		l.server(exporter, 0)
 		l.gateway(exporter)

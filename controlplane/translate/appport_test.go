@@ -61,8 +61,9 @@ func TestSecondServiceKeepsFilterChains(t *testing.T) {
 }
 
 func TestGRPCWorksOnAPortNamedHTTP(t *testing.T) {
+	parallel(t)
 	l := newLab(t)
-	east := l.cluster("east", podIP(1))
+	east := l.cluster("east", l.podIP(1))
 	east.VIPs, _ = allocate.Addresses(nil, []mesh.Host{reviews.LocalHost()})
 	app, _ := l.grpcApp("east-0")
 	l.apps = map[uint32]string{httpPort: app}

@@ -43,6 +43,7 @@ func serveBackendTLS(t *testing.T, ca *authority) string {
 }
 
 func TestBackendTLSPolicy(t *testing.T) {
+	parallel(t)
 	l, port := newLab(t), freePort(t)
 	trusted, untrusted := serveBackendTLS(t, l.ca), serveBackendTLS(t, newAuthority(t))
 	plaintext := serveHTTP(t, &http.Server{Handler: http.HandlerFunc(echoHeaders), ReadHeaderTimeout: time.Minute})
@@ -57,7 +58,7 @@ func TestBackendTLSPolicy(t *testing.T) {
 		{"missing-ca", "gone", "hostname: api.test", trusted, ""},
 		{"missing-ca-plaintext-backend", "gone", "hostname: api.test", plaintext, ""},
 	}
-	east, behind := l.cluster("east", podIP(1)), map[any]string{}
+	east, behind := l.cluster("east", l.podIP(1)), map[any]string{}
 	east.Credentials = []*mesh.Credential{{Name: mesh.CredentialName{Namespace: "shop", Name: "ca"}, CA: l.ca.raw, OnlyCAs: true}}
 	objects := apiObject("Gateway", "shop", "web", fmt.Sprintf(
 		"{gatewayClassName: isthmus, listeners: [{name: a, port: %d, protocol: HTTP}]}", port))

@@ -60,8 +60,9 @@ func ownSite(name, host, server string) string {
 }
 
 func TestReusedConnectionIsServedOrMisdirected(t *testing.T) {
+	parallel(t)
 	l, port := newLab(t), freePort(t)
-	east, gateway := l.cluster("east", podIP(1)), mesh.ServiceName{Namespace: mesh.SystemNamespace, Name: "ingress"}
+	east, gateway := l.cluster("east", l.podIP(1)), mesh.ServiceName{Namespace: mesh.SystemNamespace, Name: "ingress"}
 	east.Config.Services[gateway] = &mesh.Service{Name: gateway, Selector: map[string]string{"istio": "ingressgateway"}, UDP: []mesh.Port{{Number: 443, TargetPort: uint32(port)}}}
 	l.credential(east, "wild", "*.a.test")
 	l.credential(east, "listed", "one.b.test", "Two.b.test")
@@ -142,8 +143,9 @@ func TestServersThatShareACertificateStayLinear(t *testing.T) {
 }
 
 func TestGatewayRedirects(t *testing.T) {
+	parallel(t)
 	l, plain, secure := newLab(t), freePort(t), freePort(t)
-	east := l.cluster("east", podIP(1))
+	east := l.cluster("east", l.podIP(1))
 	l.credential(east, "wild", "*.a.test")
 	var routes []string
 	for path, redirect := range map[string]string{
@@ -209,8 +211,9 @@ func TestGatewayRedirects(t *testing.T) {
 }
 
 func TestHTTPSRedirectIgnoresUntrustedForwardedProto(t *testing.T) {
+	parallel(t)
 	l, port := newLab(t), freePort(t)
-	l.gatewayFor(l.cluster("east", podIP(1)),
+	l.gatewayFor(l.cluster("east", l.podIP(1)),
 		ownSite("g", "a.test", fmt.Sprintf("{port: {number: %d, name: a, protocol: HTTP}, hosts: [a.test], tls: {httpsRedirect: true}}", port)), echoHeaders)
 	if response := rawRequest(t, loopback(port), requestText("GET /", "a.test", "X-Forwarded-Proto: https")); response.StatusCode != 301 {
 		t.Errorf("status %d, want 301", response.StatusCode)
@@ -235,7 +238,7 @@ func bothPaths(t *testing.T, routes string, policies func(namespace string) stri
 	l.others = map[string]object{authzCluster: fixed(authzCluster, authorizer.Listener.Addr().String())}
 	l.apps = map[uint32]string{httpPort: server.Listener.Addr().String()}
 	cluster := func(objects string) *scene {
-		s := l.cluster("east", podIP(1))
+		s := l.cluster("east", l.podIP(1))
 		s.Config.Services[authz] = &mesh.Service{Name: authz, Ports: []mesh.Port{{Name: "http", Number: 80, Protocol: mesh.HTTP}}}
 		s.VIPs, _ = allocate.Addresses(nil, []mesh.Host{reviews.LocalHost()})
 		s.Config.Rules = compiled(t, objects+`
@@ -257,6 +260,7 @@ func bothPaths(t *testing.T, routes string, policies func(namespace string) stri
 }
 
 func TestCORSPrecedesPolicies(t *testing.T) {
+	parallel(t)
 	signer := issuer.New(t, "a")
 	token := "Authorization: Bearer " + signer.Token(map[string]any{"iss": "login", "sub": "ann"})
 	paths := bothPaths(t, "{match: [{uri: {prefix: /fault}}], fault: {abort: {httpStatus: 500, percentage: {value: 100}}}, "+corsPolicy+", "+toReviews+"}, {"+corsPolicy+", "+toReviews+"}",
@@ -290,8 +294,9 @@ func TestCORSPrecedesPolicies(t *testing.T) {
 }
 
 func TestCORSOfRouteSelectedByClaim(t *testing.T) {
+	parallel(t)
 	l, port, signer := newLab(t), freePort(t), issuer.New(t, "a")
-	l.gatewayFor(l.cluster("east", podIP(1)), plainSite(port, "{match: [{headers: {'@request.auth.claims.sub': {exact: ann}}}], "+corsPolicy+", "+toReviews+"}")+
+	l.gatewayFor(l.cluster("east", l.podIP(1)), plainSite(port, "{match: [{headers: {'@request.auth.claims.sub': {exact: ann}}}], "+corsPolicy+", "+toReviews+"}")+
 		security("RequestAuthentication", mesh.SystemNamespace, "jwt", fmt.Sprintf("{jwtRules: [{issuer: login, jwks: '%s'}]}", issuer.Keys(signer))), echoHeaders)
 	response := rawRequest(t, loopback(port), requestText("GET /", "a", "Origin: "+pageOrigin, "Authorization: Bearer "+signer.Token(map[string]any{"iss": "login", "sub": "ann"})))
 	if got := response.Header.Get("Access-Control-Allow-Origin"); response.StatusCode != 200 || got != pageOrigin {
@@ -330,11 +335,12 @@ func TestOptionalUpgradesAreOrdinaryRequests(t *testing.T) {
 }
 
 func TestGatewayTranslatesGRPCWebForItsServerOnly(t *testing.T) {
+	parallel(t)
 	l, port := newLab(t), freePort(t)
 	server := func(protocol, host string) string {
 		return fmt.Sprintf("{port: {number: %d, name: p, protocol: %s}, hosts: [%s]}", port, protocol, host)
 	}
-	l.gatewayFor(l.cluster("east", podIP(1)), ownSite("web", "web.test", server("grpc-web", "web.test"))+ownSite("plain", "plain.test", server("HTTP", "plain.test")),
+	l.gatewayFor(l.cluster("east", l.podIP(1)), ownSite("web", "web.test", server("grpc-web", "web.test"))+ownSite("plain", "plain.test", server("HTTP", "plain.test")),
 		func(w http.ResponseWriter, r *http.Request) {
 			w.Header().Set("Content-Type", "application/grpc")
 			w.Header().Set("Saw", r.Header.Get("Content-Type"))

@@ -130,6 +130,7 @@ func TestLetIn(t *testing.T) {
 // TestSpelledDifferently: who is kept out does not get in by writing a request in another way, wherever it comes from. Case counts in paths,
 // as in Istio, and as in most applications.
 func TestSpelledDifferently(t *testing.T) {
+	parallel(t)
 	l, at := guarded(t, security("AuthorizationPolicy", "shop", "out", "{action: DENY, rules: [{to: [{operation: {paths: ['/admin*', /a/b]}}]}, "+
 		"{to: [{operation: {hosts: [bank.example]}}]}, {when: [{key: 'request.headers[x-role]', values: [banned]}]}]}"))
 	for call, want := range map[string]string{

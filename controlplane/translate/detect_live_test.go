@@ -84,8 +84,9 @@ func rawGet(path string, headers ...string) string {
 const notHTTP = "\x00\x01binary\r\n"
 
 func TestUndeclaredPortCarriesEveryProtocol(t *testing.T) {
+	parallel(t)
 	l := newLab(t)
-	west, east := l.undeclared("west", permissive, podIP(1), podIP(2)), l.undeclared("east", "")
+	west, east := l.undeclared("west", permissive, l.podIP(1), l.podIP(2)), l.undeclared("east", "")
 	l.server(west, 0)
 	l.server(west, 1)
 	l.gateway(west)
@@ -107,7 +108,7 @@ func TestUndeclaredPortCarriesEveryProtocol(t *testing.T) {
 		}
 	}
 
-	pod := fmt.Sprintf("%s:%d", podIP(1), detectPort)
+	pod := fmt.Sprintf("%s:%d", l.podIP(1), detectPort)
 	if by, failed := l.calls(pod, 2); by["west-0"] != 2 {
 		t.Errorf("plaintext gRPC: served by %v, failed %.200q", by, failed)
 	}
@@ -125,12 +126,13 @@ func TestUndeclaredPortCarriesEveryProtocol(t *testing.T) {
 }
 
 func TestHTTPPoliciesHoldForConnectionsThatClaimToBeTCP(t *testing.T) {
+	parallel(t)
 	l := newLab(t)
 	east := l.undeclared("east", permissive+
 		security("AuthorizationPolicy", "shop", "allow", `{rules: [{to: [{operation: {paths: [/open]}}]}, {from: [{source: {principals: [cluster.local/ns/shop/sa/admin]}}]}]}`)+
-		security("AuthorizationPolicy", "shop", "deny", `{action: DENY, rules: [{from: [{source: {ipBlocks: [127.0.0.2]}}]}]}`), podIP(1))
+		security("AuthorizationPolicy", "shop", "deny", `{action: DENY, rules: [{from: [{source: {ipBlocks: [127.0.0.2]}}]}]}`), l.podIP(1))
 	l.server(east, 0)
-	pod := fmt.Sprintf("%s:%d", podIP(1), detectPort)
+	pod := fmt.Sprintf("%s:%d", l.podIP(1), detectPort)
 	for _, c := range []struct {
 		why        string
 		conn       func() net.Conn
@@ -162,11 +164,12 @@ func TestHTTPPoliciesHoldForConnectionsThatClaimToBeTCP(t *testing.T) {
 }
 
 func TestLateRequestsDoNotEscapeJWTValidation(t *testing.T) {
+	parallel(t)
 	l := newLab(t)
 	east := l.undeclared("east", permissive+security("RequestAuthentication", "shop", "jwt",
-		fmt.Sprintf("{jwtRules: [{issuer: login, jwks: '%s', outputClaimToHeaders: [{header: x-user, claim: sub}]}]}", issuer.Keys(issuer.New(t, "a")))), podIP(1))
+		fmt.Sprintf("{jwtRules: [{issuer: login, jwks: '%s', outputClaimToHeaders: [{header: x-user, claim: sub}]}]}", issuer.Keys(issuer.New(t, "a")))), l.podIP(1))
 	l.server(east, 0)
-	pod, service := fmt.Sprintf("%s:%d", podIP(1), detectPort), l.client(east)[translate.RouteName(reviews.LocalHost(), undeclaredPort)]
+	pod, service := fmt.Sprintf("%s:%d", l.podIP(1), detectPort), l.client(east)[translate.RouteName(reviews.LocalHost(), undeclaredPort)]
 	// late returns a connection on which the first proxy has stopped waiting.
 	late := func(addr string) net.Conn {
 		server, inside := l.proxies["east-0"], fmt.Sprintf("cluster.%s.upstream_cx_total", translate.InsideName(detectPort))
@@ -201,13 +204,14 @@ func TestLateRequestsDoNotEscapeJWTValidation(t *testing.T) {
 
 // During an upgrade a client's sidecar can get its new configuration before the server's does.
 func TestDetectedRequestsReachASidecarThatTreatsThePortAsTCP(t *testing.T) {
+	parallel(t)
 	l := newLab(t)
-	old := l.undeclared("east", "", podIP(1))
+	old := l.undeclared("east", "", l.podIP(1))
 	old.Config.Services[reviews].Ports[0].Detect = false
 	app := &http.Server{Handler: http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { _ = json.NewEncoder(w).Encode(answer{Instance: "app"}) })}
 	l.apps = map[uint32]string{detectPort: serveHTTP(t, app)}
 	l.server(old, 0)
-	addr := l.client(l.undeclared("east", "", podIP(1)))[translate.RouteName(reviews.LocalHost(), undeclaredPort)]
+	addr := l.client(l.undeclared("east", "", l.podIP(1)))[translate.RouteName(reviews.LocalHost(), undeclaredPort)]
 	if by, failed, _ := l.load(addr, "POST", 5); by["app"] != 5 {
 		t.Errorf("served by %v, failed %.300q", by, failed)
 	}
@@ -225,6 +229,7 @@ func serveHTTP(t testing.TB, s *http.Server) string {
 }
 
 func TestHeaderCaseIsPreservedOnRequest(t *testing.T) {
+	parallel(t)
 	const settings = `
 apiVersion: isthmus.dev/v1alpha1
 kind: MeshSettings
@@ -251,7 +256,7 @@ spec: {defaultConfig: {proxyHeaders: {preserveHttp1HeaderCase: true}}}
 	for _, c := range []struct {
 		from *scene
 		kept bool
-	}{{exporter("west", podIP(1), settings), true}, {exporter("north", podIP(2), ""), false}} {
+	}{{exporter("west", l.podIP(1), settings), true}, {exporter("north", l.podIP(2), ""), false}} {
 		east := l.undeclared("east", settings)
 		east.Remote[c.from.Trust.Self] = exported(c.from)
 		conn := dialTCP(t, l.clientNamed("to"+string(c.from.Trust.Self), east)[translate.RouteName(reviews.ClusterSetHost(), 8080)])
@@ -265,15 +270,16 @@ spec: {defaultConfig: {proxyHeaders: {preserveHttp1HeaderCase: true}}}
 }
 
 func TestDetectionCanBeSwitchedOff(t *testing.T) {
+	parallel(t)
 	l := newLab(t)
 	east := l.undeclared("east", `
 apiVersion: isthmus.dev/v1alpha1
 kind: MeshSettings
 metadata: {name: default, namespace: isthmus-system, annotations: {isthmus.dev/protocol-detection: disabled}}
 spec: {}
-`+permissive, podIP(1))
+`+permissive, l.podIP(1))
 	l.server(east, 0)
-	for _, addr := range []string{l.client(east)[translate.RouteName(reviews.LocalHost(), undeclaredPort)], fmt.Sprintf("%s:%d", podIP(1), detectPort)} {
+	for _, addr := range []string{l.client(east)[translate.RouteName(reviews.LocalHost(), undeclaredPort)], fmt.Sprintf("%s:%d", l.podIP(1), detectPort)} {
 		if got := firstLine(dialTCP(t, addr), rawGet("/")); got != "hello from east-0" {
 			t.Errorf("a request to %s: got %q, want the TCP server's greeting", addr, got)
 		}

@@ -95,6 +95,7 @@ spec: {selector: {matchLabels: {istio: ingressgateway}}, limits: [{requests: 2, 
 
 // TestDoor: what a real ingress gateway makes of policies, tokens, limits and routes that ask for claims, for callers from outside.
 func TestDoor(t *testing.T) {
+	parallel(t)
 	l := newLab(t)
 	app := func(name string) string {
 		s := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { w.Header().Set("X-App", name) }))
@@ -108,7 +109,7 @@ func TestDoor(t *testing.T) {
 	}))
 	defer asked.Close()
 	bank, thief := issuer.New(t, "a"), issuer.New(t, "a")
-	east, web, passing := l.cluster("east", podIP(1)), freePort(t), freePort(t)
+	east, web, passing := l.cluster("east", l.podIP(1)), freePort(t), freePort(t)
 	authz := mesh.ServiceName{Namespace: "shop", Name: "authz"}
 	east.Config.Services[authz] = &mesh.Service{Name: authz, Ports: []mesh.Port{{Name: "http", Number: 80, Protocol: mesh.HTTP}}}
 	gateway := "selector: {matchLabels: {istio: ingressgateway}}, "

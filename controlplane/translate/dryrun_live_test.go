@@ -8,6 +8,7 @@ import (
 )
 
 func TestDryRunPoliciesLogAndDenyNothing(t *testing.T) {
+	parallel(t)
 	dryRun := func(name, spec string) string {
 		return strings.Replace(security("AuthorizationPolicy", "shop", name, spec), "metadata: {", `metadata: {annotations: {istio.io/dry-run: "true"}, `, 1)
 	}

@@ -12,6 +12,7 @@ import (
 )
 
 func TestEdgeProxyHasNoIdentity(t *testing.T) {
+	parallel(t)
 	const (
 		wildcard = "'" + testFederation + "/*'"
 		byName   = "east." + testFederation + "/ns/isthmus-system/sa/isthmus-edge"
@@ -41,14 +42,14 @@ func TestEdgeProxyHasNoIdentity(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			l := newLab(t)
-			west := l.cluster("west", podIP(1))
+			west := l.cluster("west", l.podIP(1))
 			west.Config.Rules = compiled(t, c.objects)
 			west.Config.Services[reviews].Export = &c.export
 			l.server(west, 0)
 			clients := map[string]bool{id("east", mesh.SystemNamespace, mesh.EdgeAccount): c.edge, id("east", "shop", "a"): c.sidecar}
 			for client, want := range clients {
-				status := l.knock(fmt.Sprintf("%s:%d", podIP(1), httpPort), mesh.SNI(8080, "", reviews.ClusterSetHost()), []string{client})
-				err := l.readExportGreeting(fmt.Sprintf("%s:%d", podIP(1), tcpPort), client)
+				status := l.knock(fmt.Sprintf("%s:%d", l.podIP(1), httpPort), mesh.SNI(8080, "", reviews.ClusterSetHost()), []string{client})
+				err := l.readExportGreeting(fmt.Sprintf("%s:%d", l.podIP(1), tcpPort), client)
 				if (status == "200") != want || (err == nil) != want {
 					t.Errorf("%s: HTTP gives %s and TCP the error %v; want served: %t", client, status, err, want)
 				}

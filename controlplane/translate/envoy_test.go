@@ -32,9 +32,16 @@ func diff(before, after xds.State, typeURL string) (changed, removed []string) {
 	return changed, removed
 }
 
+func skipIfShort(t testing.TB) {
+	if testing.Short() {
+		t.Skip("make test-integration runs the tests that start servers")
+	}
+}
+
 // envoyBinary is the Envoy that make puts beside the code. A test that needs it fails without it.
 func envoyBinary(t testing.TB) string {
 	t.Helper()
+	skipIfShort(t)
 	bin := os.Getenv("ISTHMUS_ENVOY")
 	if bin == "" {
 		bin = filepath.Join("..", "..", ".tools", "envoy")
@@ -52,6 +59,9 @@ func envoyBinary(t testing.TB) string {
 // validate has Envoy check resources as a static configuration.
 func validate(t *testing.T, resources map[string][]Named) {
 	t.Helper()
+	if testing.Short() { // the caller's other checks still run
+		return
+	}
 	ca := newAuthority(t)
 	b := bootstrap(t, resources, ca, ca.leaf(t, "spiffe://east.demo.isthmus.internal/ns/shop/sa/default"))
 	for _, l := range b.listeners { // where statistics are shared, Envoy 1.40 ends a check, and nothing else, in a segmentation fault

@@ -65,7 +65,7 @@ func guardedGateway(t *testing.T, l *lab, keys string) (address string) {
 	}))
 	app := httptest.NewServer(http.HandlerFunc(echoHeaders))
 	t.Cleanup(func() { login.Close(); app.Close() })
-	s, port, authz := l.cluster("east", podIP(1)), freePort(t), mesh.ServiceName{Namespace: "shop", Name: "login"}
+	s, port, authz := l.cluster("east", l.podIP(1)), freePort(t), mesh.ServiceName{Namespace: "shop", Name: "login"}
 	s.Config.Services[authz] = &mesh.Service{Name: authz, Ports: []mesh.Port{{Name: "http", Number: 80, Protocol: mesh.HTTP}}}
 	const cluster, perRoute = "outbound|80||login.shop.svc.cluster.local", envoyTypes + "filters.http."
 	var routes []string
@@ -118,6 +118,7 @@ func guardedGateway(t *testing.T, l *lab, keys string) (address string) {
 }
 
 func TestEnvoyFilterAtGateway(t *testing.T) {
+	parallel(t)
 	l, bank := newLab(t), issuer.New(t, "a")
 	address := guardedGateway(t, l, issuer.Keys(bank))
 	const session = "Cookie: session=1"
@@ -157,8 +158,9 @@ func TestEnvoyFilterAtGateway(t *testing.T) {
 }
 
 func TestEnvoyFilterSetsTLSCurves(t *testing.T) {
+	parallel(t)
 	l, port := newLab(t), freePort(t)
-	s := l.cluster("east", podIP(1))
+	s := l.cluster("east", l.podIP(1))
 	l.credential(s, "site", "shop.example")
 	l.gatewayFor(s, shopObject("Gateway", "g", fmt.Sprintf("{servers: [{port: {number: %d, name: https, protocol: HTTPS}, "+
 		"hosts: [shop.example], tls: {mode: SIMPLE, credentialName: site}}]}", port))+
@@ -179,6 +181,7 @@ func TestEnvoyFilterSetsTLSCurves(t *testing.T) {
 }
 
 func TestEnvoyFilterAtSidecar(t *testing.T) {
+	parallel(t)
 	listener, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
@@ -208,7 +211,7 @@ func TestEnvoyFilterAtSidecar(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			l := newLab(t)
 			l.apps = map[uint32]string{httpPort: app.Listener.Addr().String()}
-			west := l.cluster("west", podIP(1))
+			west := l.cluster("west", l.podIP(1))
 			west.Config.Rules = compiled(t, both+c.objects)
 			l.server(west, 0)
 			refused, _ := l.got("/", nil)
@@ -224,6 +227,7 @@ func TestEnvoyFilterAtSidecar(t *testing.T) {
 }
 
 func TestGatewayReadsProxyProtocol(t *testing.T) {
+	parallel(t)
 	const v1 = "PROXY TCP4 %s 192.0.2.1 4000 80\r\n"
 	v2 := "\r\n\r\n\x00\r\nQUIT\n\x21\x11\x00\x0c" + "\xcb\x00\x71\x08" + "\xc0\x00\x02\x01" + "\x0f\xa0\x00\x50"
 	for name, objects := range map[string]string{
@@ -233,7 +237,7 @@ func TestGatewayReadsProxyProtocol(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			l, port := newLab(t), freePort(t)
-			l.gatewayFor(l.cluster("east", podIP(1)), objects+plainSite(port, "{"+toReviews+"}")+
+			l.gatewayFor(l.cluster("east", l.podIP(1)), objects+plainSite(port, "{"+toReviews+"}")+
 				security("AuthorizationPolicy", mesh.SystemNamespace, "blocked",
 					"{action: DENY, rules: [{from: [{source: {remoteIpBlocks: [198.51.100.1]}}]}]}"), echoHeaders)
 			for header, want := range map[string]string{

@@ -53,6 +53,7 @@ func TestInboundFiltersHaveIstiosOrder(t *testing.T) {
 
 // A login proxy such as oauth2-proxy exchanges a cookie for a JWT, which policies must then see verified.
 func TestJWTFromExternalAuthorizerIsVerified(t *testing.T) {
+	parallel(t)
 	l, signer := newLab(t), issuer.New(t, "a")
 	token := func(subject string) string {
 		return "Bearer " + signer.Token(map[string]any{"iss": "login", "sub": subject, "exp": time.Now().Add(time.Hour).Unix()})
@@ -65,7 +66,7 @@ func TestJWTFromExternalAuthorizerIsVerified(t *testing.T) {
 		w.Header().Set("Authorization", tokens[r.Header.Get("X-Session")])
 	}))
 	defer login.Close()
-	west, authz := l.cluster("west", podIP(1)), mesh.ServiceName{Namespace: "shop", Name: "authz"}
+	west, authz := l.cluster("west", l.podIP(1)), mesh.ServiceName{Namespace: "shop", Name: "authz"}
 	west.Config.Services[authz] = &mesh.Service{Name: authz, Ports: []mesh.Port{{Name: "http", Number: 80, Protocol: mesh.HTTP}}}
 	cluster := translate.ClusterName(80, "", authz.LocalHost())
 	l.others = map[string]object{cluster: fixed(cluster, strings.TrimPrefix(login.URL, "http://"))}

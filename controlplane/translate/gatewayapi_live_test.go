@@ -59,6 +59,7 @@ func apiRoutes(parent string) string {
 
 // Sidecars and gateways serve the same routes alike.
 func TestGatewayAPIRequests(t *testing.T) {
+	parallel(t)
 	l, port, mirrored := newLab(t), freePort(t), make(chan struct{}, 8)
 	app := func(w http.ResponseWriter, r *http.Request) {
 		switch r.URL.Path {
@@ -69,7 +70,7 @@ func TestGatewayAPIRequests(t *testing.T) {
 		}
 		echoHeaders(w, r)
 	}
-	east := l.cluster("east", podIP(1))
+	east := l.cluster("east", l.podIP(1))
 	l.gatewayFor(east, apiObject("Gateway", "shop", "web", fmt.Sprintf("{gatewayClassName: isthmus, listeners: [{name: a, port: %d, protocol: HTTP}]}", port))+
 		apiRoutes("{name: web}, {group: '', kind: Service, name: reviews, sectionName: http}")+
 		shopObject("VirtualService", "loses", "{hosts: [reviews], http: [{directResponse: {status: 418}}]}"), app)
@@ -139,11 +140,12 @@ var apiRequests = []struct {
 }
 
 func TestListenersIsolateTheirHosts(t *testing.T) {
+	parallel(t)
 	l, port := newLab(t), freePort(t)
 	route := func(name, section, hostnames, prefix string) string {
 		return apiObject("HTTPRoute", "shop", name, fmt.Sprintf("{parentRefs: [{name: web, sectionName: %s}], hostnames: [%s], rules: [%s]}", section, hostnames, marked(name, "{path: {value: "+prefix+"}}")))
 	}
-	l.gatewayFor(l.cluster("east", podIP(1)), apiObject("Gateway", "shop", "web", fmt.Sprintf(`{gatewayClassName: isthmus, listeners: [{name: any, port: %[1]d, protocol: HTTP},
+	l.gatewayFor(l.cluster("east", l.podIP(1)), apiObject("Gateway", "shop", "web", fmt.Sprintf(`{gatewayClassName: isthmus, listeners: [{name: any, port: %[1]d, protocol: HTTP},
 		{name: wild, port: %[1]d, protocol: HTTP, hostname: '*.a.test'}, {name: idle, port: %[1]d, protocol: HTTP, hostname: idle.a.test}]}`, port))+
 		route("any", "any", "", "/")+route("intruder", "any", "x.a.test", "/")+route("wild", "wild", "", "/w/long")+route("exact", "wild", "x.a.test", "/w/long/x")+route("short", "wild", "y.a.test", "/w"), echoHeaders)
 	for request, want := range map[string]string{

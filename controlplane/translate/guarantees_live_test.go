@@ -38,14 +38,15 @@ func (l *lab) awaitGreeting(address, sni, client string, version uint16) error {
 }
 
 func TestSidecarAcceptsOnlyTLS13(t *testing.T) {
+	parallel(t)
 	l := newLab(t)
-	l.server(l.cluster("west", podIP(1)), 0)
+	l.server(l.cluster("west", l.podIP(1)), 0)
 	client, sni := id("east", "shop", "a"), mesh.SNI(7000, "", reviews.ClusterSetHost())
-	if err := l.awaitGreeting(fmt.Sprint(podIP(1), ":", tcpPort), sni, client, tls.VersionTLS13); err != nil {
+	if err := l.awaitGreeting(fmt.Sprint(l.podIP(1), ":", tcpPort), sni, client, tls.VersionTLS13); err != nil {
 		t.Errorf("TLS 1.3: %v", err)
 	}
 	for _, port := range []int{tcpPort, httpPort} {
-		err := l.awaitGreeting(fmt.Sprint(podIP(1), ":", port), sni, client, tls.VersionTLS12)
+		err := l.awaitGreeting(fmt.Sprint(l.podIP(1), ":", port), sni, client, tls.VersionTLS12)
 		if err == nil || !strings.Contains(err.Error(), "protocol version") {
 			t.Errorf("TLS 1.2 at port %d: got %v, want the version rejected", port, err)
 		}
@@ -54,8 +55,9 @@ func TestSidecarAcceptsOnlyTLS13(t *testing.T) {
 
 // The client connects directly, as a member can that ignores the export's list.
 func TestEdgeProxyEnforcesTheExportsClusters(t *testing.T) {
+	parallel(t)
 	l := newLab(t)
-	west := l.cluster("west", podIP(1))
+	west := l.cluster("west", l.podIP(1))
 	service := west.Config.Services[reviews]
 	service.Ports = service.Ports[:2]
 	web, _ := l.httpApp("web")
@@ -82,9 +84,9 @@ func TestEdgeProxyEnforcesTheExportsClusters(t *testing.T) {
 		}
 	}
 	b := bootstrap(t, resources, l.ca, l.ca.leaf(t, id("west", mesh.SystemNamespace, mesh.EdgeAccount)))
-	b.listeners[0]["address"] = object{"socketAddress": object{"address": podIP(1), "portValue": httpPort}}
+	b.listeners[0]["address"] = object{"socketAddress": object{"address": l.podIP(1), "portValue": httpPort}}
 	l.envoy("west-edge", b)
-	edge := fmt.Sprint(podIP(1), ":", httpPort)
+	edge := fmt.Sprint(l.podIP(1), ":", httpPort)
 	for client, want := range map[string]bool{id("east", "shop", "a"): true, id("north", "shop", "a"): false} {
 		status := l.knock(edge, targets[0].SNI, []string{client})
 		err := l.awaitGreeting(edge, targets[1].SNI, client, tls.VersionTLS13)

@@ -47,7 +47,7 @@ func lenientServer(l *lab, rules string) {
 		}
 		_, _ = io.WriteString(c, "HTTP/1.1 200 OK\r\nConnection: close\r\nContent-Length: 0\r\n\r\n")
 	})
-	s := l.undeclared("east", permissive+rules, podIP(1))
+	s := l.undeclared("east", permissive+rules, l.podIP(1))
 	service := s.Config.Services[reviews]
 	service.Ports = append(service.Ports, mesh.Port{Name: "http", Number: 8080, TargetPort: httpPort, Protocol: mesh.HTTP})
 	proxy := mesh.ProxyID{Kind: mesh.Sidecar, Namespace: "shop", Instance: "east-0"}
@@ -64,6 +64,7 @@ func lenientServer(l *lab, rules string) {
 }
 
 func TestNoOpeningPassesAnHTTPGuard(t *testing.T) {
+	parallel(t)
 	const admin = "{to: [{operation: {paths: [/admin]}}]}"
 	policy := func(spec string) string { return security("AuthorizationPolicy", "shop", "guard", spec) }
 	guards := map[string]string{
@@ -80,7 +81,7 @@ func TestNoOpeningPassesAnHTTPGuard(t *testing.T) {
 		t.Run(guard, func(t *testing.T) {
 			l := newLab(t)
 			lenientServer(l, guards[guard])
-			to := func(port int) net.Conn { return dialTCP(t, fmt.Sprintf("%s:%d", podIP(1), port)) }
+			to := func(port int) net.Conn { return dialTCP(t, fmt.Sprintf("%s:%d", l.podIP(1), port)) }
 			ports := map[string]func() net.Conn{
 				"declared":             func() net.Conn { return to(httpPort) },
 				"declared with mTLS":   func() net.Conn { return l.opaqueMTLS(to(httpPort), "caller") },

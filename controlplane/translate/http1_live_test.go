@@ -9,6 +9,7 @@ import (
 )
 
 func TestLengthWithChunksIsAcceptedOnlyInResponses(t *testing.T) {
+	parallel(t)
 	const both = "Content-Length: 2\r\nTransfer-Encoding: chunked\r\n\r\n5\r\nwhole\r\n0\r\n\r\n"
 	var posts atomic.Int32
 	paths := bothPaths(t, "{"+toReviews+"}", func(string) string { return "" }, func(w http.ResponseWriter, r *http.Request) {

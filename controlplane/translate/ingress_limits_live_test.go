@@ -133,8 +133,9 @@ func TestGatewayIdleTimeoutFollowsRoute(t *testing.T) {
 }
 
 func TestGatewayRetriesLargeBodies(t *testing.T) {
+	parallel(t)
 	l, port := newLab(t), freePort(t)
-	l.gatewayFor(l.cluster("east", podIP(1)), plainSite(port, "{retries: {attempts: 2, retryOn: 5xx}, "+toReviews+"}"), func(w http.ResponseWriter, r *http.Request) {
+	l.gatewayFor(l.cluster("east", l.podIP(1)), plainSite(port, "{retries: {attempts: 2, retryOn: 5xx}, "+toReviews+"}"), func(w http.ResponseWriter, r *http.Request) {
 		if echoHeaders(w, r); l.first("upload") {
 			w.WriteHeader(http.StatusServiceUnavailable)
 		}
@@ -164,6 +165,7 @@ func keptIDs(h http.Header) string {
 }
 
 func TestGatewayKeepsIDsOnlyIfTrusted(t *testing.T) {
+	parallel(t)
 	const proxy, keep = "gatewayTopology: {numTrustedProxies: 1}", "isthmus.dev/gateway-keep-headers: "
 	for _, c := range []struct{ name, annotations, config, want string }{
 		{"by default", "", "", ""},
@@ -173,7 +175,7 @@ func TestGatewayKeepsIDsOnlyIfTrusted(t *testing.T) {
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			l, port := newLab(t), freePort(t)
-			l.gatewayFor(l.cluster("east", podIP(1)), gatewaySettings(c.annotations, c.config)+plainSite(port, "{"+toReviews+"}"), echoHeaders)
+			l.gatewayFor(l.cluster("east", l.podIP(1)), gatewaySettings(c.annotations, c.config)+plainSite(port, "{"+toReviews+"}"), echoHeaders)
 			h := rawRequest(t, loopback(port), requestText("GET /", "a", "Traceparent: 00-"+clientTrace+"-00000000000000a1-01",
 				"X-Request-Id: "+clientRequestID, "X-Client-Trace-Id: forced", "X-Envoy-Force-Trace: 1")).Header
 			if got := keptIDs(h); got != c.want || h.Get("Saw-X-Client-Trace-Id") == "forced" || h.Get("Saw-X-Envoy-Force-Trace") != "" {
@@ -192,8 +194,9 @@ func manyHeaders(n int) []string {
 }
 
 func TestGatewayTreatsMeshClientsAsSidecarsDo(t *testing.T) {
+	parallel(t)
 	l, port := newLab(t), freePort(t)
-	east, egress := l.cluster("east", podIP(1)), mesh.ServiceName{Namespace: mesh.SystemNamespace, Name: "egress"}
+	east, egress := l.cluster("east", l.podIP(1)), mesh.ServiceName{Namespace: mesh.SystemNamespace, Name: "egress"}
 	east.Config.Services[egress] = &mesh.Service{
 		Name: egress, Selector: map[string]string{"istio": "ingressgateway"}, Ports: []mesh.Port{{Number: 80, TargetPort: uint32(port), Protocol: mesh.HTTP}},
 	}
@@ -232,8 +235,9 @@ func TestGatewayTreatsMeshClientsAsSidecarsDo(t *testing.T) {
 }
 
 func TestGatewayAppliesConnectionSettings(t *testing.T) {
+	parallel(t)
 	l, port := newLab(t), freePort(t)
-	east := l.cluster("east", podIP(1))
+	east := l.cluster("east", l.podIP(1))
 	l.gatewayFor(east, gatewaySettings("isthmus.dev/gateway-max-headers: '300', isthmus.dev/gateway-max-headers-kb: '8'", `connectionSettings: {
 		profile: EDGE, listenerPerConnectionBufferLimitBytes: 4096, httpIdleTimeout: 0s, httpMaxConnectionDuration: 120s, httpDrainTimeout: 3s,
 		httpRequestHeadersTimeout: 1s, httpStreamIdleTimeout: 0s, httpMaxStreamDuration: 240s, httpMaxConcurrentStreams: 7,
@@ -279,6 +283,7 @@ func TestGatewayAppliesConnectionSettings(t *testing.T) {
 
 // Istio's way to originate mTLS at an egress gateway: a DestinationRule in its namespace selects it and names a credential.
 func TestDestinationRuleSelectsGateway(t *testing.T) {
+	parallel(t)
 	l, port := newLab(t), freePort(t)
 	external := httptest.NewUnstartedServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		w.Header().Set("Client", r.TLS.PeerCertificates[0].URIs[0].String())
@@ -327,8 +332,9 @@ func TestDestinationRuleSelectsGateway(t *testing.T) {
 
 // Browsers, load balancers and Go's HTTP client keep spare connections, on which they have sent nothing yet.
 func TestGatewayKeepsUnusedPlaintextConnection(t *testing.T) {
+	parallel(t)
 	l, port, tlsPort := newLab(t), freePort(t), freePort(t)
-	east, name := l.cluster("east", podIP(1)), mesh.ServiceName{Namespace: mesh.SystemNamespace, Name: "ingress"}
+	east, name := l.cluster("east", l.podIP(1)), mesh.ServiceName{Namespace: mesh.SystemNamespace, Name: "ingress"}
 	east.Config.Services[name] = &mesh.Service{ // with a Service, the port also inspects for the TLS handshake of a sidecar
 		Name: name, Selector: map[string]string{"istio": "ingressgateway"},
 		Ports: []mesh.Port{{Number: 80, TargetPort: uint32(port), Protocol: mesh.HTTP}},

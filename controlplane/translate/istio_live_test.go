@@ -16,6 +16,7 @@ func networking(kind, name, spec string) string {
 }
 
 func TestTLSModesApplyToMeshServices(t *testing.T) {
+	parallel(t)
 	l := newLab(t)
 	app := httptest.NewUnstartedServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		w.Header().Set("X-Seen", r.TLS.ServerName+r.Header.Get("X-Isthmus-Peer"))
@@ -28,7 +29,7 @@ func TestTLSModesApplyToMeshServices(t *testing.T) {
 			portLevelSettings: [{port: {number: 443}, tls: {mode: SIMPLE, sni: own.example, insecureSkipVerify: true}}]}}`)+
 		networking("VirtualService", "reviews", `{hosts: [reviews], http: [
 			{match: [{uri: {exact: /tls}}], route: [{destination: {host: reviews, port: {number: 443}}}]}, {route: [{destination: {host: reviews}}]}]}`)+
-		security("AuthorizationPolicy", "shop", "plaintext-only", `{action: DENY, rules: [{from: [{source: {principals: ["*"]}}]}]}`), podIP(1))
+		security("AuthorizationPolicy", "shop", "plaintext-only", `{action: DENY, rules: [{from: [{source: {principals: ["*"]}}]}]}`), l.podIP(1))
 	east.Config.Services[reviews].Ports = []mesh.Port{
 		{Name: "http", Number: 80, TargetPort: httpPort, Protocol: mesh.HTTP}, {Name: "https", Number: 443, TargetPort: tcpPort, Protocol: mesh.TCP, TLS: true},
 	}
@@ -47,12 +48,13 @@ func TestTLSModesApplyToMeshServices(t *testing.T) {
 }
 
 func TestIngressListenerForwardsToLoopback(t *testing.T) {
+	parallel(t)
 	l := newLab(t)
 	app, _ := l.httpApp("loopback")
 	_, port, _ := net.SplitHostPort(app)
 	const exposed = 19393
 	east := l.undeclared("east", networking("Sidecar", "reviews", fmt.Sprintf(`{workloadSelector: {labels: {app: reviews}},
-		ingress: [{port: {number: %d, protocol: http, name: web}, defaultEndpoint: "127.0.0.1:%s"}]}`, exposed, port)), podIP(1))
+		ingress: [{port: {number: %d, protocol: http, name: web}, defaultEndpoint: "127.0.0.1:%s"}]}`, exposed, port)), l.podIP(1))
 	east.Config.Services[reviews].Ports[0].TargetPort = exposed
 	l.server(east, 0)
 	if by, failed, _ := l.load(l.client(east)[translate.RouteName(reviews.LocalHost(), undeclaredPort)], "GET", 3); by["loopback"] != 3 {

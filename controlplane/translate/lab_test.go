@@ -62,6 +62,8 @@ type lab struct {
 	untraced bool
 	// others are clusters of the test's own, in the place of those of that name.
 	others map[string]object
+	// http replaces http.DefaultClient, whose connections any other test may close.
+	http *http.Client
 }
 
 // running is one Envoy.
@@ -92,6 +94,8 @@ func (r *running) stat(t *testing.T, part string) (sum int) {
 
 func newLab(t testing.TB) *lab {
 	l := &lab{t: t, ca: newAuthority(t), dir: t.TempDir(), hits: map[string]int{}, seen: map[string]bool{}, proxies: map[string]*running{}, own: map[string]map[string]string{}}
+	l.http = &http.Client{Transport: &http.Transport{}}
+	t.Cleanup(l.http.CloseIdleConnections)
 	for _, m := range []struct{ name, region string }{{"east", "eu"}, {"west", "us"}, {"north", "eu"}} {
 		l.members = append(l.members, mesh.Member{
 			Name: mesh.ClusterName(m.name), Region: m.region, Namespaces: []string{"shop"}, Authority: m.name == "east",
@@ -102,12 +106,6 @@ func newLab(t testing.TB) *lab {
 }
 
 func freePort(t testing.TB) int { return int(testport.Reserve(t).Port()) }
-
-// podIP is a loopback address that no other run of the test uses at the same time.
-func podIP(n int) string {
-	pid := os.Getpid()
-	return fmt.Sprintf("127.%d.%d.%d", 10+pid%200, pid/200%250, n)
-}
 
 var (
 	reviews = mesh.ServiceName{Namespace: "shop", Name: "reviews"}
@@ -135,7 +133,7 @@ func (l *lab) cluster(self mesh.ClusterName, pods ...string) *scene {
 		Trust:  &mesh.Trust{Federation: testFederation, Self: self, Members: l.members},
 	}
 	s.Workloads[mesh.WorkloadName{Namespace: "shop", Name: "caller"}] = &mesh.Workload{
-		Name: mesh.WorkloadName{Namespace: "shop", Name: "caller"}, ServiceAccount: "caller", Ready: true, Address: netip.MustParseAddr(podIP(9)),
+		Name: mesh.WorkloadName{Namespace: "shop", Name: "caller"}, ServiceAccount: "caller", Ready: true, Address: netip.MustParseAddr(l.podIP(9)),
 	}
 	if len(pods) > 0 {
 		selector := map[string]string{"app": "reviews"}
@@ -443,7 +441,7 @@ func (l *lab) calls(addr string, n int) (by map[string]int, failed []string) {
 // load sends n requests, each of a connection that is kept, and counts answers by instance.
 func (l *lab) load(addr, method string, n int) (by map[string]int, failed []string, slowest time.Duration) {
 	by = map[string]int{}
-	client := &http.Client{Timeout: 10 * time.Second}
+	client := &http.Client{Timeout: 10 * time.Second, Transport: l.http.Transport}
 	defer client.CloseIdleConnections()
 	for range n {
 		start := time.Now()
@@ -503,7 +501,7 @@ func (l *lab) once(addr, method, path string) (int, http.Header) {
 	if err != nil {
 		l.t.Fatal(err)
 	}
-	resp, err := http.DefaultClient.Do(req)
+	resp, err := l.http.Do(req)
 	if err != nil {
 		l.t.Fatal(err)
 	}

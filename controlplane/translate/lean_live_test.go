@@ -27,6 +27,7 @@ spec: {hosts: [reviews], http: [{match: [{uri: {prefix: /}, statPrefix: all}], r
 `
 
 func TestLeanProxiesKeepRequestMetrics(t *testing.T) {
+	parallel(t)
 	const traceparent = "00-4bf92f3577b34da6a3ce929d0e0e4736-00f067aa0ba902b7-01"
 	app := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		w.Header().Set("Saw-Traceparent", r.Header.Get("Traceparent"))
@@ -37,13 +38,13 @@ func TestLeanProxiesKeepRequestMetrics(t *testing.T) {
 			l := newLab(t)
 			l.counts = &counts{all: map[traffic.Series]*traffic.Counts{}}
 			l.apps = map[uint32]string{httpPort: app.Listener.Addr().String()}
-			west := l.cluster("west", podIP(1))
+			west := l.cluster("west", l.podIP(1))
 			west.Config.Rules = compiled(t, fmt.Sprintf(leanRules, lean))
 			west.VIPs, _ = allocate.Addresses(nil, []mesh.Host{reviews.LocalHost()})
 			l.server(west, 0)
 			req, _ := http.NewRequest(http.MethodGet, "http://"+l.client(west)[translate.RouteName(reviews.LocalHost(), 8080)], nil)
 			req.Header.Set("Traceparent", traceparent)
-			resp, err := http.DefaultClient.Do(req)
+			resp, err := l.http.Do(req)
 			if err != nil {
 				t.Fatal(err)
 			}

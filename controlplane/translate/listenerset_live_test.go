@@ -10,12 +10,13 @@ import (
 )
 
 func TestListenerSetServesHTTPAndTCPRoutes(t *testing.T) {
+	parallel(t)
 	l, web, tcp := newLab(t), freePort(t), freePort(t)
 	route := func(kind, name, parent, rule string) string {
 		return apiObject(kind, "shop", name, "{parentRefs: [{"+parent+"}], rules: ["+rule+"]}")
 	}
 	const set = "kind: ListenerSet, name: more"
-	east, app := l.cluster("east", podIP(1)), httptest.NewServer(http.HandlerFunc(echoHeaders))
+	east, app := l.cluster("east", l.podIP(1)), httptest.NewServer(http.HandlerFunc(echoHeaders))
 	t.Cleanup(app.Close)
 	east.Config.Rules = compiled(t,
 		apiObject("Gateway", "shop", "web", fmt.Sprintf("{gatewayClassName: isthmus, allowedListeners: {namespaces: {from: Same}}, "+

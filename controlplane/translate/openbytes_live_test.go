@@ -50,9 +50,10 @@ func reportOften(listeners []object) {
 }
 
 func TestBytesOfOpenConnectionsCountedOnce(t *testing.T) {
+	parallel(t)
 	l, port := newLab(t), freePort(t)
 	l.counts = &counts{all: map[traffic.Series]*traffic.Counts{}, long: &metrics.Connections{}}
-	west, east := l.cluster("west", podIP(1)), l.cluster("east")
+	west, east := l.cluster("west", l.podIP(1)), l.cluster("east")
 	east.Remote["west"] = exported(west)
 	east.VIPs, _ = allocate.Addresses(nil, []mesh.Host{reviews.ClusterSetHost()})
 	east.Config.Rules = compiled(t, shopObject("Gateway", "g", fmt.Sprintf("{servers: [{port: {number: %d, name: tcp, protocol: TCP}, hosts: ['*']}]}", port))+

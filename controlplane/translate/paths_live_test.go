@@ -6,6 +6,7 @@ import (
 )
 
 func TestPathNormalization(t *testing.T) {
+	parallel(t)
 	deny := security("AuthorizationPolicy", "shop", "admin", `{action: DENY, rules: [{to: [{operation: {paths: ["/admin*"]}}]}]}`)
 	const denied = ""
 	for normalization, want := range map[string]map[string]string{

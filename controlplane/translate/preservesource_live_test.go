@@ -60,6 +60,7 @@ func servePeerAddress(t *testing.T, address string) {
 }
 
 func TestApplicationSeesClientAddressWithoutCapability(t *testing.T) {
+	parallel(t)
 	if !inOwnNetwork(t) {
 		return
 	}
@@ -78,12 +79,12 @@ func TestApplicationSeesClientAddressWithoutCapability(t *testing.T) {
 	}
 
 	l, pod := newLab(t), mesh.WorkloadName{Namespace: "shop", Name: "east-0"}
-	east := l.cluster("east", podIP(1))
+	east := l.cluster("east", l.podIP(1))
 	east.Workloads[pod].PreserveSource = true
 	east.VIPs, _ = allocate.Addresses(nil, []mesh.Host{reviews.LocalHost(), reviews.ClusterSetHost()})
 	// Only the server is PERMISSIVE, or the client's sidecar would also listen on the inbound port.
 	east.Config.Rules = compiled(t, security("PeerAuthentication", "shop", "both", "{selector: {matchLabels: {app: reviews}}, mtls: {mode: PERMISSIVE}}"))
-	application := fmt.Sprintf("%s:%d", podIP(1), tcpPort)
+	application := fmt.Sprintf("%s:%d", l.podIP(1), tcpPort)
 	servePeerAddress(t, application)
 	id := mesh.WorkloadID(mesh.TrustDomainOf("east", testFederation), "shop", "reviews").String()
 	resources := ResourcesOf(east, mesh.ProxyID{Kind: mesh.Sidecar, Namespace: pod.Namespace, Instance: pod.Name}, testOptions)
@@ -95,8 +96,8 @@ func TestApplicationSeesClientAddressWithoutCapability(t *testing.T) {
 	}
 
 	for _, test := range []struct{ why, from, to, want string }{
-		{"a client without a sidecar", podIP(7), application, podIP(7)},
-		{"another one", podIP(8), application, podIP(8)},
+		{"a client without a sidecar", l.podIP(7), application, l.podIP(7)},
+		{"another one", l.podIP(8), application, l.podIP(8)},
 		{"a client's sidecar, which connects from 127.0.0.1", "127.0.0.1", l.client(east)[translate.RouteName(reviews.LocalHost(), 7000)], "127.0.0.1"},
 	} {
 		dialer := net.Dialer{LocalAddr: &net.TCPAddr{IP: net.ParseIP(test.from)}}

@@ -10,9 +10,10 @@ import (
 )
 
 func TestRuntimeKeysStopAndResumeRecording(t *testing.T) {
+	parallel(t)
 	l := newLab(t)
 	l.counts = &counts{all: map[traffic.Series]*traffic.Counts{}}
-	west, east := l.cluster("west", podIP(1)), l.cluster("east")
+	west, east := l.cluster("west", l.podIP(1)), l.cluster("east")
 	east.Remote["west"] = exported(west)
 	east.VIPs, _ = allocate.Addresses(nil, []mesh.Host{reviews.ClusterSetHost()})
 	l.server(west, 0)

@@ -178,10 +178,11 @@ func splitRoutes(a, b int, both bool) string {
 }
 
 func TestOpenConnectionsSurviveRuleChanges(t *testing.T) {
+	parallel(t)
 	l, gatewayPorts := newLab(t), [2]int{freePort(t), freePort(t)}
-	east, gateway := l.cluster("east", podIP(1)), mesh.WorkloadName{Namespace: mesh.SystemNamespace, Name: "ingress"}
+	east, gateway := l.cluster("east", l.podIP(1)), mesh.WorkloadName{Namespace: mesh.SystemNamespace, Name: "ingress"}
 	delete(east.Config.Services, payroll)
-	east.Workloads[gateway] = &mesh.Workload{Name: gateway, Ingress: true, ServiceAccount: "ingress", Address: netip.MustParseAddr(podIP(8)), Labels: map[string]string{"istio": "ingressgateway"}}
+	east.Workloads[gateway] = &mesh.Workload{Name: gateway, Ingress: true, ServiceAccount: "ingress", Address: netip.MustParseAddr(l.podIP(8)), Labels: map[string]string{"istio": "ingressgateway"}}
 	east.VIPs, _ = allocate.Addresses(nil, []mesh.Host{reviews.LocalHost()})
 	proxies, webSockets, tcp := echoingMesh(t, l, east, gatewayPorts)
 	const subsets = "subsets: [{name: a, labels: {app: reviews}}, {name: b, labels: {app: reviews}}]"

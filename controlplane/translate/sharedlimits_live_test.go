@@ -19,6 +19,7 @@ import (
 // counter runs envoyproxy/ratelimit with a Redis until the test ends or stop is called.
 func (l *lab) counter() (port int, stop func()) {
 	l.t.Helper()
+	skipIfShort(l.t)
 	port = freePort(l.t)
 	cmd := exec.Command("../../hack/ratelimit/serve.sh", fmt.Sprint(port))
 	cmd.Stdout, cmd.Stderr, cmd.SysProcAttr = os.Stderr, os.Stderr, &syscall.SysProcAttr{Setpgid: true}

@@ -47,10 +47,11 @@ func (l *lab) openClient(t *testing.T, addr string, uris ...string) func() strin
 }
 
 func TestClusterCheckReturnsOnOpenConnections(t *testing.T) {
+	parallel(t)
 	app := httptest.NewServer(http.HandlerFunc(func(http.ResponseWriter, *http.Request) {}))
 	defer app.Close()
 	l := newLab(t)
-	s := l.cluster("west", podIP(1))
+	s := l.cluster("west", l.podIP(1))
 	service := s.Config.Services[reviews]
 	service.Export = &mesh.Export{}
 	s.Trust.Links = []mesh.Link{{Name: "partner", TrustDomain: "partner.org", Namespaces: []string{"shop"}}}
@@ -64,7 +65,7 @@ func TestClusterCheckReturnsOnOpenConnections(t *testing.T) {
 		return b
 	}}
 	server.load()
-	envoy, addr := l.proxies[server.name], net.JoinHostPort(podIP(1), fmt.Sprint(httpPort))
+	envoy, addr := l.proxies[server.name], net.JoinHostPort(l.podIP(1), fmt.Sprint(httpPort))
 	east := id("east", "shop", "caller")
 	clients := []func() string{
 		l.openClient(t, addr, east),

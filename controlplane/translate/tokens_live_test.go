@@ -21,6 +21,7 @@ import (
 
 // TestTokens: what a real Envoy makes of tokens, and of the policies that ask for them.
 func TestTokens(t *testing.T) {
+	parallel(t)
 	l := newLab(t)
 	app := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) { _ = json.NewEncoder(w).Encode(r.Header) }))
 	defer app.Close()
@@ -30,7 +31,7 @@ func TestTokens(t *testing.T) {
 		outputClaimToHeaders: [{header: X-Plan, claim: plan.name}], spaceDelimitedClaims: [roles]},
 		{issuer: partner, jwks: '%[2]s', fromHeaders: [{name: X-Token, prefix: "JWT "}], fromParams: [t], fromCookies: [c], forwardOriginalToken: true},
 		{issuer: partner, audiences: [old], jwks: '%[2]s'}, {issuer: away, jwksUri: 'https://away.example/keys'}]}`, issuer.Keys(bank), issuer.Keys(partner))
-	west := l.cluster("west", podIP(1))
+	west := l.cluster("west", l.podIP(1))
 	west.Config.Rules = compiled(t, security("PeerAuthentication", "shop", "both", "{mtls: {mode: PERMISSIVE}}")+
 		security("RequestAuthentication", "shop", "tokens", rules)+
 		security("AuthorizationPolicy", "shop", "asks", `{action: DENY, rules: [
@@ -108,11 +109,11 @@ func TestTokens(t *testing.T) {
 	if _, h := l.got("/", map[string]string{"X-Payload": "forged", "X-Plan": "forged"}); h.Get("X-Payload") != "" || h.Get("X-Plan") != "" {
 		t.Errorf("without a token the application got %v", h)
 	}
-	if got := l.knockAt(fmt.Sprintf("https://%s:%d/?access_token=x", podIP(1), httpPort), mesh.SNI(8080, "", reviews.LocalHost()), []string{id("east", "shop", "a")}); got != "401" {
+	if got := l.knockAt(fmt.Sprintf("https://%s:%d/?access_token=x", l.podIP(1), httpPort), mesh.SNI(8080, "", reviews.LocalHost()), []string{id("east", "shop", "a")}); got != "401" {
 		t.Errorf("a sidecar of another cluster with a wrong token is answered %s", got)
 	}
 	other := bank.Token(claims(map[string]any{"aud": "tv"}))
-	if got := l.knockAt(fmt.Sprintf("https://%s:%d/?access_token=%s", podIP(1), httpPort, other), mesh.SNI(8080, "", reviews.LocalHost()), []string{id("east", "shop", "a")}); got != "403" {
+	if got := l.knockAt(fmt.Sprintf("https://%s:%d/?access_token=%s", l.podIP(1), httpPort, other), mesh.SNI(8080, "", reviews.LocalHost()), []string{id("east", "shop", "a")}); got != "403" {
 		t.Errorf("one with a token for another audience is answered %s, which is for good", got)
 	}
 	for deadline := time.Now().Add(100 * time.Second); ; time.Sleep(100 * time.Millisecond) { // ten times the figure
@@ -146,14 +147,14 @@ func TestNobodysKey(t *testing.T) {
 // got sends a request to the first pod in clear text and gives the status, and the header that the application got.
 func (l *lab) got(path string, headers map[string]string) (int, http.Header) {
 	l.t.Helper()
-	req, err := http.NewRequest("GET", fmt.Sprintf("http://%s:%d%s", podIP(1), httpPort, path), nil)
+	req, err := http.NewRequest("GET", fmt.Sprintf("http://%s:%d%s", l.podIP(1), httpPort, path), nil)
 	if err != nil {
 		l.t.Fatal(err)
 	}
 	for name, value := range headers {
 		req.Header.Set(name, value)
 	}
-	resp, err := http.DefaultClient.Do(req)
+	resp, err := l.http.Do(req)
 	if err != nil {
 		l.t.Fatal(err)
 	}

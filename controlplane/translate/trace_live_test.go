@@ -35,9 +35,10 @@ func (c *counts) traced(self traffic.Party, stream grpc.ServerStream) error {
 // TestTraced: both ends of a call through a gateway make spans of the caller's trace if it asks for them, and none if it
 // says that it has none.
 func TestTraced(t *testing.T) {
+	parallel(t)
 	l := newLab(t)
 	l.counts = &counts{all: map[traffic.Series]*traffic.Counts{}}
-	west := l.cluster("west", podIP(1))
+	west := l.cluster("west", l.podIP(1))
 	east := l.cluster("east")
 	east.Remote["west"] = exported(west)
 	east.VIPs, _ = allocate.Addresses(nil, []mesh.Host{reviews.ClusterSetHost()})
@@ -47,7 +48,7 @@ func TestTraced(t *testing.T) {
 	call := func(flag string) {
 		req, _ := http.NewRequest("GET", "http://"+at+"/a/b?password=secret", nil)
 		req.Header.Set("traceparent", "00-4bf92f3577b34da6a3ce929d0e0e4736-00f067aa0ba902b7-"+flag)
-		resp, err := http.DefaultClient.Do(req)
+		resp, err := l.http.Do(req)
 		if err != nil {
 			t.Fatal(err)
 		}

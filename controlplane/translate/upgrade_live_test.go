@@ -45,7 +45,7 @@ func guardedPaths(t *testing.T, policies string) (*laxApp, map[string]string) {
 	server := httptest.NewServer(app)
 	t.Cleanup(server.Close)
 	l.apps = map[uint32]string{httpPort: strings.TrimPrefix(server.URL, "http://")}
-	east := l.cluster("east", podIP(1))
+	east := l.cluster("east", l.podIP(1))
 	east.Config.Rules = compiled(t, security("PeerAuthentication", "shop", "both", "{mtls: {mode: PERMISSIVE}}")+policies)
 	var err error
 	if east.VIPs, err = allocate.Addresses(nil, []mesh.Host{reviews.LocalHost()}); err != nil {
@@ -54,13 +54,14 @@ func guardedPaths(t *testing.T, policies string) (*laxApp, map[string]string) {
 	l.server(east, 0)
 	return app, map[string]string{
 		"sidecar":   l.client(east)[translate.RouteName(reviews.LocalHost(), 8080)],
-		"plaintext": fmt.Sprintf("%s:%d", podIP(1), httpPort),
+		"plaintext": fmt.Sprintf("%s:%d", l.podIP(1), httpPort),
 	}
 }
 
 const connectRequest = "CONNECT reviews:8080 HTTP/1.1\r\nHost: reviews:8080\r\n\r\n"
 
 func TestNoUpgradeBypassesHTTPPolicies(t *testing.T) {
+	parallel(t)
 	app, paths := guardedPaths(t, security("AuthorizationPolicy", "shop", "admin", `{action: DENY, rules: [{to: [{operation: {paths: ["/admin*"]}}]}]}`))
 	upgrade := func(protocol string) string {
 		return "GET /ok HTTP/1.1\r\nHost: reviews\r\nConnection: Upgrade\r\nUpgrade: " + protocol + "\r\n\r\n"
@@ -100,6 +101,7 @@ func TestNoUpgradeBypassesHTTPPolicies(t *testing.T) {
 }
 
 func TestConnectNeedsAnAllowRuleAndIsAuthorizedAsTCP(t *testing.T) {
+	parallel(t)
 	allow := func(rules string) string {
 		return security("AuthorizationPolicy", "shop", "allow", "{rules: ["+rules+"]}")
 	}
@@ -130,6 +132,7 @@ func TestConnectNeedsAnAllowRuleAndIsAuthorizedAsTCP(t *testing.T) {
 }
 
 func TestConnectToHostWithoutSidecarNeedsARoute(t *testing.T) {
+	parallel(t)
 	const route = `
 apiVersion: networking.istio.io/v1
 kind: VirtualService
