@@ -26,10 +26,23 @@ RACE_SHORT := ./federation/tunnel/... ./federation/gossip/... ./federation/strea
 # The end-to-end tests that take minutes each. make test-all runs them.
 LONG := ^Test(Rules|FailoverOfEveryCall|Dashboard|DashboardExplainsIncidents|Guides|Rotation|ChangeUnderLoad|StandsStill|Upgrade|RotationGoesOn|LongTCP|Collector|CollectorTakes|Databases|SlowPeerLosesNothing|RollingRestartFailsNoRequest|SlowPostOutlastsDefaultTimers|BackupAndRestore|SessionsSurviveIdleLimit|ShopUnderFaults|SilentPeerIsAvoidedButNotCut|ObjectThatEnvoyRejectsFailsAlone|GlobalNames|ClusterDrain|Flood|WebSockets|EnvoyStillHasBugs|Books|CorporateCA|UpgradeConstrainsCorporateCA|LongAbsenceOfTheAuthority|RestoredAuthorityDeniesMembersUntilConfirmed|TransferBesideAnOlderRelease|SharedDashboard|HealthReportsDenialsAndCauses|SuggestedPolicyAdmitsObservedClients|FortyControlPlanes|OlderMembersWorkInEachMode|IPv6AtGateways|TunnelSurvivesFaults|ClusterBehindNAT)$$
 UNIT = $(shell go list ./... | grep -v -e /test/e2e -e /test/spire -e /test/release -e /test/machines -e /test/replicas -e /test/networks -e /test/rootkey -e /test/verifiers -e '/test/scenarios$$')
+# The packages of UNIT whose tests start real servers or whole control planes, or simulate a federation. make test-integration runs them.
+INTEGRATION := federation/peers controlplane/translate test/meshtest controlplane/translate/build controlplane/app proxy/agent \
+	controlplane/internal/drain controlplane/internal/standalone controlplane/telemetry controlplane/telemetry/promapi \
+	federation/gossip federation/streams discovery/etcd proxy/internal/suspect proxy/internal/deadport proxy/internal/priority \
+	proxy/internal/loopback cmd/internal/machine dashboard demo deploy test/compat test/bench
+# make test runs these too, with -short: without Envoy, and with a fifth of each property's inputs.
+SHORTENED := controlplane/translate controlplane/translate/build
+# The end-to-end tests of make test.
+SMOKE := ^Test(Join|FailoverUnderLoad|RotationUnderLoad|DashboardInBrowser)$$
+
+# The slowest packages wait for Envoy and for timers three quarters of the time, so more packages run at once than there are CPUs.
+TEST_PACKAGES = go test -vet=off -p $$(($$(nproc) + 2)) -timeout 20m
+TEST_E2E = go run ./hack/gotest ./test/e2e/... -vet=off -count=1 -timeout 50m
 
 .PHONY: help
 help: ## list the targets
-	@awk -F ':.*## ' '/^[a-z0-9-]+:.*## / { printf "  make %-12s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
+	@awk -F ':.*## ' '/^[a-z0-9-]+:.*## / { printf "  make %-20s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
 
 .PHONY: doctor
 doctor: ## check this machine's tools and kernel features, and suggest fixes
@@ -62,7 +75,10 @@ demo: build ## run three local clusters with Envoy, without root; Ctrl-C stops t
 	@exec bin/isthmus demo up
 
 .PHONY: test
-test: build capabilities verify-dashboard unit e2e ## unit tests and the shorter end-to-end tests
+test: build capabilities unit-quick e2e-smoke ## after each edit: unit tests, and join, failover, rotation and the dashboard with real Envoy
+
+.PHONY: test-integration
+test-integration: build capabilities verify-dashboard unit-integration e2e-integration ## before a pull request: tests with real servers, simulations, more end-to-end tests
 
 # The release gate and the searches, quickest stages first. Each is a target that builds what it needs; hack/testall records its result.
 GATE_STAGES = compat lint-new verify-dashboard unit e2e scenarios-short race test-spire test-networks test-root-key test-replicas \
@@ -105,13 +121,19 @@ collector:
 prometheus:
 	@hack/prometheus.sh
 
-# The slowest packages wait for Envoy and for timers three quarters of the time, so more packages run at once than there are CPUs.
-.PHONY: unit
-unit: build ratelimit prometheus ## unit tests only
-	go test -vet=off -p $$(($$(nproc) + 2)) -timeout 20m $(UNIT)
+.PHONY: unit unit-quick unit-integration
+unit: build ratelimit prometheus ## the package tests of both test and test-integration
+	$(TEST_PACKAGES) $(UNIT)
+
+unit-quick: build
+	@$(TEST_PACKAGES) $(filter-out $(INTEGRATION:%=isthmus.dev/isthmus/%),$(UNIT))
+	$(TEST_PACKAGES) -short $(SHORTENED:%=./%)
+
+unit-integration: build ratelimit prometheus
+	$(TEST_PACKAGES) $(INTEGRATION:%=./%)
 
 .PHONY: check
-check: unit vet lint verify-gen ## what to run before a commit: unit tests, vet, lint, format, generated code
+check: unit-quick vet lint verify-gen ## what to run before a commit: unit tests, vet, lint, format, generated code
 
 .PHONY: race
 race: build ratelimit prometheus ## the concurrent packages under the race detector (needs a C compiler)
@@ -140,9 +162,14 @@ dashboard: ## build dashboard/dist from dashboard/web
 verify-dashboard:
 	@hack/web.sh --verify
 
-.PHONY: e2e
-e2e: build ratelimit ## end-to-end tests: whole clusters with real Envoy
-	go run ./hack/gotest ./test/e2e/... -vet=off -count=1 -timeout 50m -skip '$(LONG)|^TestReleasedGuides$$'
+.PHONY: e2e e2e-smoke e2e-integration
+e2e: e2e-smoke e2e-integration ## the end-to-end tests of both test and test-integration: whole clusters with real Envoy
+
+e2e-smoke: build
+	$(TEST_E2E) -run '$(SMOKE)'
+
+e2e-integration: build ratelimit
+	$(TEST_E2E) -skip '$(SMOKE)|$(LONG)|^TestReleasedGuides$$'
 	go test ./test/replicas -vet=off -count=1 -skip '^TestSurvives'
 
 .PHONY: e2e-long

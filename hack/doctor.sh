@@ -99,7 +99,7 @@ tests() {
 	if [ -x "$root/.tools/redis/redis-server" ] || command -v redis-server >/dev/null; then
 		ok "Redis (global rate limit tests)"
 	elif command -v apt-get >/dev/null; then
-		ok "Redis is not fetched yet; make test fetches it (global rate limit tests)"
+		ok "Redis is not fetched yet; make test-integration fetches it (global rate limit tests)"
 	else
 		warn "no redis-server; the global rate limit tests need it" "install redis-server (Fedora: valkey-compat-redis)"
 	fi
