@@ -60,7 +60,7 @@ func firstSeed(t *testing.T) int {
 }
 
 // previousRelease is what a scenario's older cluster runs. The oracle's model.older marks where it behaves differently.
-const previousRelease = "733aa107"
+const previousRelease = "bd364d8b"
 
 var buildPrevious = sync.OnceValues(func() ([]byte, error) {
 	build := exec.Command("../../hack/compat/build.sh", previousRelease)

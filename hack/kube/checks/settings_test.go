@@ -53,7 +53,6 @@ func storeOwnKinds(t *testing.T, in, other *cluster) *storedKinds {
 		t.Fatal(err)
 	}
 	in.kubectl(t, "create", "-f", file)
-	in.kubectl(t, "-n", "shop", "annotate", "serviceexport", in.Name, "isthmus.dev/exportTo=east") // later releases reject this key
 	s := &storedKinds{in: in, other: other}
 	s.specs = s.read(t)
 	s.intact(t, "released")

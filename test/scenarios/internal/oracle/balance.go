@@ -106,7 +106,7 @@ func (m model) candidates(rule scenario.Rule, route scenario.Route, b scenario.B
 	steady.Drained, calm.SpillOnLoad = nil, false
 	pods = scenario.Filter(pods, inside)
 	c.tiers, c.undrained = m.tiers(pods, d, everywhere), steady.tiers(pods, calm, everywhere)
-	if by == scenario.Local && everywhere && d.Locality == "" && spreads(d) && !m.older() { // a global name hashes within the nearest cluster
+	if by == scenario.Local && everywhere && d.Locality == "" && spreads(d) { // a global name hashes within the nearest cluster
 		unzoned := slices.Clone(pods)
 		for i := range unzoned {
 			unzoned[i].Zone = ""

@@ -79,8 +79,8 @@ func (j *judge) repetition(c Call) (Law, string) {
 	for _, s := range j.states(j.span(c.Start, c.End)) {
 		from, proxy := callerOf(s, c.Flow)
 		m := model{s, c.Flow, from}
-		lost := func(name string) bool { return s.Pod(name).Cluster == s.Older || !s.Up(m.path(s.Pod(name))[1:]...) }
-		if safe && (m.older() || !s.Up(proxy) || slices.ContainsFunc(servers, lost)) {
+		lost := func(name string) bool { return !s.Up(m.path(s.Pod(name))[1:]...) }
+		if safe && (!s.Up(proxy) || slices.ContainsFunc(servers, lost)) {
 			allowed = maxAttempts
 		}
 		for _, r := range scenario.Filter(s.Rules, func(r scenario.Rule) bool { return r.Service == c.Flow.To && r.Route.Port == c.Flow.Port }) {

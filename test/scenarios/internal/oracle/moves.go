@@ -10,13 +10,13 @@ import (
 // spillsByDefault reports whether the flow's port of a service declares HTTP or gRPC (tasks/global-traffic.md).
 func (m model) spillsByDefault(service string) bool {
 	port := m.flow.Port
-	return m.older() || (port == traffic.HTTPPort || port == traffic.GRPCPort) && !slices.Contains(m.Service(service).Undeclared, port)
+	return (port == traffic.HTTPPort || port == traffic.GRPCPort) && !slices.Contains(m.Service(service).Undeclared, port)
 }
 
 // standIns returns the pods of the called service on which a backend falls back (tasks/global-traffic.md#failover-of-backends).
 func (m model) standIns(rule scenario.Rule, b scenario.Backend) []scenario.Pod {
 	called := m.Service(m.flow.To)
-	if m.older() || b.Service == called.Name || rule.Route.Ingress || rule.Route.Pinned || m.Service(b.Service).Namespace != called.Namespace {
+	if b.Service == called.Name || rule.Route.Ingress || rule.Route.Pinned || m.Service(b.Service).Namespace != called.Namespace {
 		return nil
 	}
 	except := []string{rule.Cluster}
@@ -50,9 +50,9 @@ func (m model) guarded(p scenario.Pod) bool {
 // welcoming returns the pods to which a drain or spill-over may move calls: only those that admit them, if their usual pods do.
 func (m model) welcoming(all []scenario.Pod, undrained [][]scenario.Pod, path string) []scenario.Pod {
 	admits := func(p scenario.Pod) bool { return m.admits(p, path) }
-	unknown := func(p scenario.Pod) bool { return p.Cluster == m.Older || !m.sound(p) && !m.unready(p) }
+	unknown := func(p scenario.Pod) bool { return !m.sound(p) && !m.unready(p) }
 	home := slices.IndexFunc(undrained, func(tier []scenario.Pod) bool { return slices.ContainsFunc(tier, m.sound) })
-	if home < 0 || m.older() || m.ControlFault() || slices.ContainsFunc(all, unknown) || m.admission(undrained[home], path) != Served {
+	if home < 0 || m.ControlFault() || slices.ContainsFunc(all, unknown) || m.admission(undrained[home], path) != Served {
 		return all
 	}
 	return scenario.Filter(all, func(p scenario.Pod) bool { return admits(p) || m.unready(p) })
@@ -68,7 +68,7 @@ func (m model) inside(p scenario.Pod, v scenario.Service, by scenario.Name) bool
 		visible := r.Cluster == m.caller.cluster && (r.Namespace == m.caller.namespace || r.Namespace == v.Namespace)
 		return visible && r.Service == v.Name && (r.By == by || m.spans(v, by)) && !allows(r.Destination.Boundary)
 	}
-	return m.older() || allows(m.Mesh(m.caller.cluster).Boundary) && !slices.ContainsFunc(m.Rules, excludes)
+	return allows(m.Mesh(m.caller.cluster).Boundary) && !slices.ContainsFunc(m.Rules, excludes)
 }
 
 // crosses reports whether a call would leave its cluster for a pod outside its boundaries. That needs no model of routes.

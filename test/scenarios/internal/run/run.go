@@ -71,7 +71,7 @@ func Run(t *testing.T, cfg Config, s *scenario.Scenario) []oracle.Violation {
 		r.mixReleases(s.Older)
 	}
 	if s.Sparse {
-		r.env = []string{peering.SparseEnv + "=1"} // the previous release ignores it
+		r.env = []string{peering.SparseEnv + "=1"}
 	}
 	up := []string{"demo", "up", "--detach", "--no-app", "--envoy", cfg.Envoy, "--clusters", strconv.Itoa(s.Clusters)}
 	if out, err := r.isthmus("", "", up...); err != nil {

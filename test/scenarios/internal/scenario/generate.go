@@ -127,12 +127,11 @@ func (g *generator) flow() {
 	}
 	if f.Kind.HTTP() {
 		f.Marked, f.Token, f.Reuse = g.chance(50), pick(g, NoToken, NoToken, ValidToken, ValidToken, ForgedToken), g.chance(50)
-		f.Abrupt = f.Kind == traffic.CallWebSocket && g.chance(25) && g.Older == "" // that release loses the last messages
+		f.Abrupt = f.Kind == traffic.CallWebSocket && g.chance(25)
 	}
 	if f.Kind == traffic.CallGet || f.Kind == traffic.CallPost {
 		n := g.between(1, 100)
-		// A server of the previous release has a GET retried so often that the cancelled attempts close its shared connection.
-		f.Fail, f.Drop = n <= 8, n > 75 && (f.Kind == traffic.CallPost || g.Older == "")
+		f.Fail, f.Drop = n <= 8, n > 75
 	} else {
 		f.Sessions = f.Kind != traffic.CallSend && !f.Abrupt && g.chance(60)
 	}

@@ -42,7 +42,7 @@ type Scenario struct {
 	Clusters int `json:"clusters"`
 	// Older is a cluster whose control plane and proxies are of the previous release.
 	Older string `json:"older,omitempty"`
-	// Sparse makes the clusters work as in a large federation, with idle members. The older cluster does not.
+	// Sparse makes the clusters work as in a large federation, with idle members.
 	Sparse   bool      `json:"sparse,omitempty"`
 	Services []Service `json:"services"`
 	Pods     []Pod     `json:"pods"`

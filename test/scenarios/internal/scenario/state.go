@@ -140,8 +140,8 @@ func (s State) Allows(e Event) bool {
 		return !s.Rotating && len(s.Members()) > 1 && !s.ControlFault()
 	case Rejoin, Rebuild, Transfer, Evict:
 		return member && part == "" && owner != s.Authority && s.allowsMembership(e.Do, owner)
-	case Try: // the previous release fails some of these
-		return slices.Contains(Neutrals(), e.Change) && !e.Early && len(s.Faults) == 0 && s.Older == ""
+	case Try:
+		return slices.Contains(Neutrals(), e.Change) && !e.Early && len(s.Faults) == 0
 	case Move:
 		// Two clusters that have each missed the other's move need a third one, or an operator.
 		behind := slices.ContainsFunc(s.Members(), func(c string) bool { return s.Missed[MissedMove{owner, c}] })
