@@ -67,7 +67,7 @@ func reportKeys(doc document, object mesh.ObjectName, r *report) {
 	for _, pass := range []string{mesh.CodeAnnotation, mesh.CodeLostRestriction} {
 		for _, k := range keys {
 			level, code, effect := mesh.LevelWarning, mesh.CodeAnnotation, ""
-			if s := k.Meant; s != nil && s.Restricts {
+			if s := k.Meant; s != nil && s.Restricts && settings.HasOurPrefix(k.key.Value) {
 				switch inForce := child(child(child(doc.root, "metadata"), "annotations"), s.Key); {
 				case inForce == nil || !slices.Contains(s.On, object.Kind):
 					code, effect = mesh.CodeLostRestriction, fmt.Sprintf(", so %q restricts nothing", k.value)

@@ -40,6 +40,12 @@ func Check(kind, key string, label bool) *Mistake {
 	return &Mistake{s, "has no effect on a " + kind, "set " + s.Key + " as an annotation on a " + either(s.On)}
 }
 
+// HasOurPrefix reports whether a key starts with our domain, or a misspelling of it. Any other key may be the user's own.
+func HasOurPrefix(key string) bool {
+	domain, _, _ := strings.Cut(strings.ToLower(key[:min(len(key), maxKey)]), "/")
+	return slices.ContainsFunc(words(domain), func(w string) bool { return len(w) > 4 && isProject(w) })
+}
+
 // maxKey is Kubernetes' limit on the length of a key. It bounds the cost of comparisons.
 const maxKey = 253 + 1 + 63
 
@@ -54,7 +60,7 @@ func meant(kind, key string, label bool) (best *Setting, ours bool) {
 		name = key
 	}
 	name = strings.Join(words(name), "")
-	if !slices.ContainsFunc(words(domain), func(w string) bool { return len(w) > 4 && isProject(w) }) {
+	if !HasOurPrefix(key) {
 		// Without a domain, or in that of an API that we implement, only a restriction's own name in its own place counts.
 		if !label && (!qualified || strings.HasSuffix("."+domain, ".istio.io") || domain == "multicluster.x-k8s.io") {
 			for _, s := range table {
