@@ -29,6 +29,7 @@ func IstioConfiguration(files []File, defaultNamespace string) (out istioinstall
 			s.Text, s.Err = jsonText(value)
 		case s.Name == istioinstall.RootMap:
 			s.Text, out.Root = text(value, istioinstall.RootKey), &s
+			out.Roots = append(out.Roots, s)
 			return
 		case child(value, istioinstall.MeshKey).Kind != yaml.ScalarNode:
 			s.Err = errors.New("data.mesh must be a string; write it as a block scalar (mesh: |)")

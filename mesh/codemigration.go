@@ -5,11 +5,12 @@ func migrationCodes() []Code {
 	return []Code{
 		{"ISM0140", "Protection of Istio's meshConfig is missing", "",
 			"Istio's meshConfig has a setting that restricts traffic, such as `rootNamespace`, `outboundTrafficPolicy` or an external " +
-				"authorizer. MeshSettings lacks it or cannot express it, so a pod loses that protection when it moves to Isthmus.",
+				"authorizer. MeshSettings lacks it or cannot express it, so a pod loses that protection when it moves to Isthmus. " +
+				"`isthmus analyze` with files only warns, unless MeshSettings has `trustIstio`.",
 			"Apply the MeshSettings that `isthmus migrate -o yaml` prints. Replace an unsupported setting as the finding says, " +
 				"and remove it from Istio's meshConfig."},
 		{"ISM0141", "Istio's configuration cannot be read", "",
-			"A meshConfig does not parse, or you may not read something that the comparison with MeshSettings needs. " +
+			"A meshConfig is missing, does not parse or has over 16 levels, or you may not read something that the comparison needs. " +
 				"It is a warning if you may not list ConfigMaps, because the cluster may have no Istio. " +
 				"`isthmus migrate` then reports no namespace as ready.",
 			"Correct the meshConfig, or run the command as a user who may list ConfigMaps, pods and mesh objects in all namespaces."},
@@ -18,7 +19,8 @@ func migrationCodes() []Code {
 			"Give the revisions the same value, or remove the revision that is no longer used."},
 		{"ISM0143", "Istio and Isthmus do not trust each other", "",
 			"Istio's root certificate has expired, cannot be read, or is not the one in `trustIstio`; or one mesh does not know " +
-				"the other's trust domain. Connections between the sidecars of the two meshes fail.",
+				"the other's trust domain. Connections between the sidecars of the two meshes fail. " +
+				"As a warning, it names aliases that may be members' trust domains, which MeshSettings should not have.",
 			"Renew an expired root in Istio. Then apply the output of `isthmus migrate -o yaml`, and change Istio as `isthmus migrate` says."},
 		{"ISM0144", "Workload cannot use mTLS with the other mesh", "",
 			"A PeerAuthentication turns mTLS off in Istio's sidecars, a pod is in Istio's ambient mesh, or a pod got its Isthmus " +
@@ -35,5 +37,9 @@ func migrationCodes() []Code {
 			"A patch names an anchor filter, a port or an Envoy cluster that the selected proxies lack. " +
 				"A filter without its anchor runs last. Calls to a missing cluster fail.",
 			"Correct the name, or create what it refers to."},
+		{"ISM0145", "Istio may be in another namespace", "",
+			"Only `istio-system` and `aks-istio-system`, or the namespaces in `--istio-namespace`, supply Istio's meshConfig and root " +
+				"certificate. Another namespace has an object that looks like a meshConfig, or the named ones have none.",
+			"If istiod runs elsewhere, pass `--istio-namespace`. Never name a namespace in which tenants can write ConfigMaps."},
 	}
 }

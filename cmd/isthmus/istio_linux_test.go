@@ -17,7 +17,7 @@ import (
 type object = map[string]any
 
 // readIstio reads an API server that has a response or a status code for each path.
-func readIstio(t *testing.T, answers map[string]any) istioinstall.Configuration {
+func readIstio(t *testing.T, answers map[string]any, namespaces ...string) istioinstall.Configuration {
 	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		w.Header().Set("Content-Type", "application/json")
 		switch answer := answers[r.URL.Path].(type) {
@@ -35,10 +35,10 @@ func readIstio(t *testing.T, answers map[string]any) istioinstall.Configuration 
 	if err != nil {
 		t.Fatal(err)
 	}
-	return platform.(client.IstioReader).IstioConfiguration(t.Context())
+	return platform.(client.IstioReader).IstioConfiguration(t.Context(), namespaces)
 }
 
-func TestIstioConfigurationIsFoundInAnyNamespace(t *testing.T) {
+func TestIstioConfigurationIsReadOnlyInIstiosNamespace(t *testing.T) {
 	answers := map[string]any{}
 	list := func(path string, maps map[string]object) {
 		var items []object
@@ -54,9 +54,14 @@ func TestIstioConfigurationIsFoundInAnyNamespace(t *testing.T) {
 	list("/api/v1/configmaps", map[string]object{
 		"mesh/istio-canary": {"mesh": "a"}, "mesh/istio-leader": {}, "shop/web": {"mesh": "b"},
 		"mesh/istio-ca-root-cert": {"root-cert.pem": "current"}, "shop/istio-ca-root-cert": {"root-cert.pem": "stale"},
+		"shop/istio":                     {"mesh": "c"},
 		"isthmus-system/" + mesh.RootMap: {mesh.ControlPlaneKey: "spiffe://east.mesh.example/control-plane"},
 	})
 	got := read()
+	if len(got.MeshConfigs) != 0 || got.Root != nil || strings.Join(got.Ignored, ",") != "ConfigMap shop/istio" {
+		t.Errorf("without a named namespace: %+v", got)
+	}
+	got = readIstio(t, answers, "mesh")
 	if len(got.MeshConfigs) != 1 || got.MeshConfigs[0].Text != "a" || got.Root.Text != "current" || got.TrustDomain != "east.mesh.example" ||
 		got.Installed || got.Settings != nil || got.Unlisted != nil || got.SettingsErr != nil {
 		t.Errorf("without Isthmus's objects: %+v", got)

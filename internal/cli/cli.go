@@ -51,6 +51,8 @@ type Globals struct {
 	Timeout       time.Duration // --timeout, of one command against a control plane
 	At            time.Time     // --at, of a command that is [Globals.Dated]; zero means now
 
+	IstioNamespaces []string // --istio-namespace, of a command that [Globals.ReadsIstio]
+
 	Printer output.Printer // for results and progress, in the format of -o
 	In      io.Reader
 	Env     func(string) string

@@ -5,6 +5,8 @@ import (
 	"io/fs"
 	"os"
 
+	"github.com/spf13/cobra"
+
 	"isthmus.dev/isthmus/internal/output"
 )
 
@@ -76,4 +78,10 @@ func (g *Globals) announce(name string) {
 	if name != "" {
 		g.Printer.Progressf("using kubeconfig context %s", output.Clean(name))
 	}
+}
+
+// ReadsIstio adds --istio-namespace to a command that reads Istio's meshConfig.
+func (g *Globals) ReadsIstio(c *cobra.Command) {
+	c.Flags().StringSliceVar(&g.IstioNamespaces, "istio-namespace", nil,
+		"`namespace` whose meshConfig and root certificate are Istio's; repeatable (default: istio-system and aks-istio-system)")
 }

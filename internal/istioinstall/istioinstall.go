@@ -1,7 +1,10 @@
 // Package istioinstall describes what the CLI reads of an Istio installation, in a cluster or in files.
 package istioinstall
 
-import "strings"
+import (
+	"slices"
+	"strings"
+)
 
 // Names that Istio gives its ConfigMaps and their keys.
 const (
@@ -34,8 +37,11 @@ func (s Source) ID() string { return s.Kind + " " + s.Namespace + "/" + s.Name }
 // Configuration is Istio's mesh-wide configuration, with what it is compared to.
 type Configuration struct {
 	MeshConfigs []Source
-	// Root is one copy of RootMap; nil if none was found.
-	Root *Source
+	// Root is the copy of RootMap that counts, among Roots; nil if there is none.
+	Root  *Source
+	Roots []Source
+	// Named are the namespaces that the user named as Istio's. Ignored names the meshConfigs outside Istio's namespaces.
+	Named, Ignored []string
 	// Unlisted says why MeshConfigs may be incomplete.
 	Unlisted error
 	// Settings is the MeshSettings object as JSON; nil if there is none, or if SettingsErr is set.
@@ -45,6 +51,34 @@ type Configuration struct {
 	Installed bool
 	// TrustDomain is CLUSTER.FEDERATION; empty until the cluster is in a federation.
 	TrustDomain string
+}
+
+// Namespaces returns Istio's namespaces: those that the user named, or else the usual ones.
+func Namespaces(named []string) []string {
+	if len(named) > 0 {
+		return named
+	}
+	return []string{"istio-system", "aks-istio-system"}
+}
+
+// Within returns the configuration in Istio's [Namespaces]. Anywhere else, a tenant can create objects with Istio's names.
+func (c Configuration) Within(named []string) Configuration {
+	own, all, istiods := Namespaces(named), c.MeshConfigs, map[string]bool{}
+	c.Named, c.MeshConfigs, c.Root = named, nil, nil
+	for _, s := range all {
+		if slices.Contains(own, s.Namespace) {
+			c.MeshConfigs, istiods[s.Namespace] = append(c.MeshConfigs, s), true
+		} else {
+			c.Ignored = append(c.Ignored, s.ID())
+		}
+	}
+	for _, namespace := range own { // a copy may be stale where no istiod runs
+		i := slices.IndexFunc(c.Roots, func(s Source) bool { return s.Namespace == namespace })
+		if i >= 0 && (c.Root == nil || istiods[namespace] && !istiods[c.Root.Namespace]) {
+			c.Root = &c.Roots[i]
+		}
+	}
+	return c
 }
 
 // Role is what a pod is to a migration.

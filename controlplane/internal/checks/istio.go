@@ -2,11 +2,14 @@ package checks
 
 import (
 	"fmt"
+	"slices"
+	"strings"
 	"time"
 
 	"isthmus.dev/isthmus/controlplane/internal/istiopeers"
 	"isthmus.dev/isthmus/controlplane/world"
 	"isthmus.dev/isthmus/internal/health"
+	"isthmus.dev/isthmus/mesh"
 )
 
 // istioRootWarning is how long before the last of Istio's roots expires the check warns.
@@ -38,4 +41,26 @@ func IstioTrust(s *world.Snapshot, now time.Time) []health.Check {
 		check.Message = fmt.Sprintf("the workloads of trust domain %s count as this cluster's", s.Mesh.Istio.Domain)
 	}
 	return []health.Check{check}
+}
+
+// MemberAliases warns of trustDomainAliases that name other members. Istio's meshConfig needs those during a move, so they
+// are easily copied.
+func MemberAliases(s *world.Snapshot) []health.Check {
+	if s.Mesh == nil || s.Trust == nil {
+		return nil
+	}
+	var domains []string
+	for _, m := range s.Trust.Members {
+		if domain := string(mesh.TrustDomainOf(m.Name, s.Trust.Federation)); m.Name != s.Trust.Self && slices.Contains(s.Mesh.Aliases, domain) {
+			domains = append(domains, domain)
+		}
+	}
+	if len(domains) == 0 {
+		return nil
+	}
+	return []health.Check{{
+		ID: "member-aliases", Status: health.Warn,
+		Message: "trustDomainAliases names other members, so policies admit their workloads as this cluster's: " + strings.Join(domains, ", "),
+		Hint:    "remove these aliases from MeshSettings, and name the members' principals in the policies that should admit them",
+	}}
 }

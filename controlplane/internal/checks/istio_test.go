@@ -44,3 +44,12 @@ func TestIstioTrustReportsExpiryAndConflicts(t *testing.T) {
 		t.Errorf("without the setting: got %+v", got)
 	}
 }
+
+func TestMemberAliasesNamesOnlyOtherMembers(t *testing.T) {
+	trust := &mesh.Trust{Federation: "mesh.test", Self: "east", Members: []mesh.Member{{Name: "east"}, {Name: "west"}}}
+	for alias, want := range map[string]int{"west.mesh.test": 1, "east.mesh.test": 0, "old.example.com": 0} {
+		if got := MemberAliases(&world.Snapshot{Trust: trust, Mesh: &rule.Mesh{Aliases: []string{alias}}}); len(got) != want {
+			t.Errorf("%s: got %+v, want %d warnings", alias, got, want)
+		}
+	}
+}

@@ -70,7 +70,7 @@ type Identifier interface {
 
 // IstioReader is a Platform that can read an Istio installation, and store the MeshSettings that matches it.
 type IstioReader interface {
-	IstioConfiguration(context.Context) istioinstall.Configuration
+	IstioConfiguration(ctx context.Context, namespaces []string) istioinstall.Configuration
 	// Apply applies objects without recording them as part of the installation.
 	Apply(ctx context.Context, documents []byte, each func(object, outcome string)) error
 }

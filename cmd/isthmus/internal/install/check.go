@@ -70,6 +70,7 @@ On an enrolled machine where no cluster is selected, it checks the machine's enr
 	c.Flags().StringArrayVarP(&files, "values", "f", nil, "with --pre: YAML file with Helm values; repeatable")
 	c.Flags().StringArrayVar(&set, "set", nil, "with --pre: Helm value, KEY=VALUE; repeatable")
 	c.Flags().BoolVar(&noCanary, "no-canary", false, "on Kubernetes, do not run a canary pod")
+	g.ReadsIstio(c)
 	return g.Dated(c)
 }
 
@@ -139,7 +140,7 @@ func checkBefore(ctx context.Context, g *cli.Globals, open client.Opener, files,
 		tried = []health.Check{{ID: "dry-run", Status: health.Warn, Message: "cannot run the dry runs: " + err.Error(), Hint: hint.Of(err)}}
 	}
 	tried = append(tried, platform.CheckEnvironment(ctx, documents)...)
-	tried = append(tried, compareIstio(ctx, platform).checks()...)
+	tried = append(tried, compareIstio(ctx, g, platform, declaredIn(values)).checks()...)
 	if errors.Is(ctx.Err(), context.Canceled) {
 		return ctx.Err()
 	}

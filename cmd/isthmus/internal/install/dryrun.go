@@ -61,7 +61,7 @@ func previewUpgrade(ctx context.Context, g *cli.Globals, open client.Opener, fla
 	if err := prepared(ctx, &g.Printer, platform, plan.manifests()); err != nil {
 		return err
 	}
-	if err := compareIstio(ctx, platform).admit(&g.Printer); err != nil {
+	if err := compareIstio(ctx, g, platform, plan.found).admit(&g.Printer); err != nil {
 		return err
 	}
 	return dns.check(ctx, &g.Printer, platform)

@@ -146,6 +146,7 @@ func newInstall(g *cli.Globals, open client.Opener) *cobra.Command {
 	c.Flags().StringVar(&found.region, "region", "", "region of this cluster")
 	c.Flags().StringVar(&found.recovery, "recovery-file", "", "path to write the recovery file to (default: isthmus-recovery-FEDERATION.age)")
 	dns.addFlag(c)
+	g.ReadsIstio(c)
 	acceptYes(c)
 	return c
 }
@@ -249,7 +250,7 @@ func install(ctx context.Context, g *cli.Globals, open client.Opener, apis defin
 	}
 	var istio istioComparison
 	if !apis.only {
-		istio = compareIstio(ctx, platform)
+		istio = compareIstio(ctx, g, platform, found)
 		if err := istio.admit(&g.Printer); err != nil {
 			return err
 		}

@@ -12,6 +12,7 @@ import (
 	"isthmus.dev/isthmus/cmd/isthmus/internal/client"
 	"isthmus.dev/isthmus/cmd/isthmus/internal/migrate"
 	"isthmus.dev/isthmus/deploy/chart"
+	"isthmus.dev/isthmus/internal/cli"
 	"isthmus.dev/isthmus/internal/health"
 	"isthmus.dev/isthmus/internal/hint"
 	"isthmus.dev/isthmus/internal/istioinstall"
@@ -26,10 +27,14 @@ type istioComparison struct {
 	platform client.IstioReader
 }
 
-func compareIstio(ctx context.Context, platform client.Platform) istioComparison {
+// compareIstio reads the cluster. found is the membership that the command is about to create, if any.
+func compareIstio(ctx context.Context, g *cli.Globals, platform client.Platform, found founding) istioComparison {
 	var c istioComparison
 	if c.platform, _ = platform.(client.IstioReader); c.platform != nil {
-		c.Configuration = c.platform.IstioConfiguration(ctx)
+		c.Configuration = c.platform.IstioConfiguration(ctx, g.IstioNamespaces)
+	}
+	if c.TrustDomain == "" && found.federation != "" {
+		c.TrustDomain = found.cluster + "." + found.federation
 	}
 	c.Comparison = migrate.Compare(c.Configuration, time.Now())
 	return c
@@ -104,6 +109,9 @@ func (c istioComparison) createSettings(ctx context.Context, p *output.Printer, 
 		return err
 	}
 	paths := slices.Compact(output.Map(c.Gaps, func(f mesh.Finding) string { return f.Path }))
-	p.Progressf("created MeshSettings from Istio's meshConfig, to keep %s; isthmus migrate shows the next step", strings.Join(paths, ", "))
+	p.Progressf("created MeshSettings from %s, to keep %s; isthmus migrate shows the next step", c.Gaps[0].Object, strings.Join(paths, ", "))
+	for _, f := range c.Problems {
+		warn(p, strings.TrimPrefix(f.Path+": "+f.Message, ": "), f.Fix)
+	}
 	return nil
 }

@@ -14,7 +14,7 @@ type platformWithIstio struct {
 	istio istioinstall.Configuration
 }
 
-func (p platformWithIstio) IstioConfiguration(context.Context) istioinstall.Configuration {
+func (p platformWithIstio) IstioConfiguration(context.Context, []string) istioinstall.Configuration {
 	return p.istio
 }
 
@@ -42,6 +42,7 @@ func TestInstallKeepsIstiosProtections(t *testing.T) {
 		"not YAML":         {cluster: cluster{MeshConfigs: istio("[")}, check: "fail", says: "does not parse", rejects: true},
 		"upgrade":          {cluster: cluster{MeshConfigs: closed, Installed: true}, check: "warn", says: "outboundTrafficPolicy"},
 		"upgrade, bad":     {cluster: cluster{MeshConfigs: istio("["), Installed: true}, check: "warn", says: "does not parse"},
+		"a tenant's":       {cluster: cluster{Ignored: []string{"ConfigMap lab/istio"}}, check: "warn", says: "--istio-namespace"},
 		"may not list":     {cluster: cluster{Unlisted: errors.New("forbidden")}, check: "warn", says: "forbidden"},
 	} {
 		p := platformWithIstio{&platform{}, c.cluster}
@@ -56,5 +57,15 @@ func TestInstallKeepsIstiosProtections(t *testing.T) {
 		if created := len(p.applied) == 4 && strings.Contains(p.applied[2], `"REGISTRY_ONLY"`); created != c.creates {
 			t.Errorf("%s: created MeshSettings: %v, want %v", name, created, c.creates)
 		}
+	}
+}
+
+func TestInstallCopiesNoMembersAlias(t *testing.T) {
+	p := platformWithIstio{&platform{}, istioinstall.Configuration{
+		MeshConfigs: []istioinstall.Source{{Text: "trustDomainAliases: [old.example, west.mesh.example]"}},
+	}}
+	_, errs, _ := run(t, p, "install", "--cluster", "east", "--federation", "mesh.example", "--timeout", "1s")
+	if len(p.applied) < 3 || !strings.Contains(p.applied[2], `"trustDomainAliases":["old.example"]`) {
+		t.Errorf("got %.300q: %s", p.applied, errs)
 	}
 }

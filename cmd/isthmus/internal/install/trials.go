@@ -33,7 +33,8 @@ func checkKubernetes(ctx context.Context, g *cli.Globals, open client.Opener, se
 	if len(documents) > 0 || serving { // otherwise the cluster is unreachable, or has no Isthmus
 		comparing, cancel := context.WithTimeout(ctx, g.Timeout)
 		defer cancel()
-		checks = append(checks, compareIstio(comparing, platform).checks()...)
+		checks = append(checks, compareIstio(comparing, g, platform, founding{}).checks()...)
+		checks = append(checks, checkExposure(comparing, platform)...)
 	}
 	if serving {
 		trying, cancel := context.WithTimeout(ctx, g.Timeout)

@@ -88,6 +88,7 @@ Pods keep their old sidecar until they restart.
 	c.Flags().BoolVar(&flags.skipCRDs, "skip-crds", false, "do not update the CRDs")
 	cli.DryRunFlag(c, &dryRun, "list the changes that concern this cluster; apply nothing")
 	dns.addFlag(c)
+	g.ReadsIstio(c)
 	acceptYes(c)
 	return c
 }

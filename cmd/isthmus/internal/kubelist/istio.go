@@ -5,6 +5,7 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
+	"slices"
 	"strings"
 
 	corev1 "k8s.io/api/core/v1"
@@ -17,16 +18,14 @@ import (
 	"isthmus.dev/isthmus/mesh"
 )
 
-// istioNamespaces are searched by a user who may not list ConfigMaps in all namespaces.
-var istioNamespaces = []string{mesh.IstioNamespace, "aks-istio-system"}
-
-// IstioConfiguration reads Istio's meshConfigs and root certificate, and what they are compared to.
-// Failures are part of the result.
-func (c Client) IstioConfiguration(ctx context.Context) (out istioinstall.Configuration) {
+// IstioConfiguration reads Istio's meshConfigs and root certificate, and what they are compared to. named is the argument of
+// [istioinstall.Namespaces]. Failures are part of the result.
+func (c Client) IstioConfiguration(ctx context.Context, named []string) (out istioinstall.Configuration) {
+	own := istioinstall.Namespaces(named)
 	maps, err := c.istioMaps(ctx, metav1.NamespaceAll)
 	out.Unlisted = err
 	if apierrors.IsForbidden(err) {
-		for _, namespace := range istioNamespaces {
+		for _, namespace := range own {
 			more, _ := c.istioMaps(ctx, namespace) // Unlisted is set already
 			maps = append(maps, more...)
 		}
@@ -37,17 +36,20 @@ func (c Client) IstioConfiguration(ctx context.Context) (out istioinstall.Config
 		s.Text, found = data[key]
 		return found || s.Err != nil
 	}
-	istiods := map[string]bool{}
-	for _, s := range maps {
-		if s.Name != istioinstall.RootMap && read(&s, istioinstall.MeshKey) {
-			out.MeshConfigs, istiods[s.Namespace] = append(out.MeshConfigs, s), true
+	for _, m := range maps {
+		s := istioinstall.Source{Kind: "ConfigMap", Namespace: m.Namespace, Name: m.Name}
+		switch {
+		case s.Name == istioinstall.RootMap:
+			out.Roots = append(out.Roots, s)
+		case !slices.Contains(own, s.Namespace):
+			if s.Name == "istio" || m.Labels["istio.io/rev"] != "" { // only named in a warning, so it is not read
+				out.MeshConfigs = append(out.MeshConfigs, s)
+			}
+		case read(&s, istioinstall.MeshKey):
+			out.MeshConfigs = append(out.MeshConfigs, s)
 		}
 	}
-	for _, s := range maps { // every namespace has a copy, which may be stale where istiod does not watch
-		if s.Name == istioinstall.RootMap && (out.Root == nil || istiods[s.Namespace] && !istiods[out.Root.Namespace]) {
-			out.Root = &s
-		}
-	}
+	out = out.Within(named)
 	if out.Root != nil {
 		read(out.Root, istioinstall.RootKey)
 	}
@@ -56,7 +58,7 @@ func (c Client) IstioConfiguration(ctx context.Context) (out istioinstall.Config
 }
 
 // istioMaps lists the ConfigMaps that may be Istio's. It requests only metadata, because other ConfigMaps can be large.
-func (c Client) istioMaps(ctx context.Context, namespace string) (out []istioinstall.Source, err error) {
+func (c Client) istioMaps(ctx context.Context, namespace string) (out []metav1.ObjectMeta, err error) {
 	connection, err := connectionTo(c.At)
 	if err != nil {
 		return nil, err
@@ -74,7 +76,7 @@ func (c Client) istioMaps(ctx context.Context, namespace string) (out []istioins
 		}
 		for _, item := range page.Items {
 			if item.Name == istioinstall.RootMap || istioinstall.MayHoldMeshConfig(item.Name) {
-				out = append(out, istioinstall.Source{Kind: "ConfigMap", Namespace: item.Namespace, Name: item.Name})
+				out = append(out, item.ObjectMeta)
 			}
 		}
 		if options.Continue = page.Continue; options.Continue == "" {

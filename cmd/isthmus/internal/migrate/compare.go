@@ -18,6 +18,7 @@ import (
 	"isthmus.dev/isthmus/internal/istioinstall"
 	"isthmus.dev/isthmus/internal/istiotrust"
 	"isthmus.dev/isthmus/internal/settings"
+	"isthmus.dev/isthmus/internal/several"
 	"isthmus.dev/isthmus/mesh"
 	"isthmus.dev/isthmus/rule"
 )
@@ -29,10 +30,12 @@ const (
 	codeRevisions  = "ISM0142"
 	codeTrust      = "ISM0143"
 	codeWorkload   = "ISM0144"
+	codeNamespace  = "ISM0145"
 )
 
 const (
 	applySettings = "isthmus migrate -o yaml | kubectl apply -f -"
+	nameNamespace = "if istiod runs in another namespace, name it with --istio-namespace; never name a tenant's namespace"
 	settingsID    = "MeshSettings " + mesh.SystemNamespace + "/default"
 )
 
@@ -67,6 +70,7 @@ func Compare(in istioinstall.Configuration, now time.Time) *Comparison {
 	if err := in.Unlisted; err != nil {
 		c.Problems = append(c.Problems, unknown("Istio's meshConfig", err.Error()))
 	}
+	c.warnOfNamespaces()
 	if err := in.SettingsErr; err != nil && len(in.MeshConfigs) > 0 {
 		c.Problems = append(c.Problems, unknown("the Isthmus installation", err.Error()))
 	}
@@ -85,6 +89,20 @@ func Compare(in istioinstall.Configuration, now time.Time) *Comparison {
 		c.compareTrust()
 	}
 	return c
+}
+
+// warnOfNamespaces reports signs that Istio is not where it was read. A tenant can cause them, so they block nothing.
+func (c *Comparison) warnOfNamespaces() {
+	f := mesh.Finding{Code: codeNamespace, Level: mesh.LevelWarning, Fix: nameNamespace}
+	switch {
+	case len(c.in.Named) > 0 && len(c.in.MeshConfigs) == 0:
+		f.Message = "no meshConfig was found in namespace " + strings.Join(c.in.Named, ", ")
+	case len(c.in.Named) == 0 && len(c.in.Ignored) > 0:
+		f.Message = "a meshConfig outside Istio's namespace is ignored, with its protections: " + several.Of(c.in.Ignored, 3)
+	default:
+		return
+	}
+	c.Problems = append(c.Problems, f)
 }
 
 // unknown reports something that the user may not read. The cluster may have no Istio, so it is only a warning.

@@ -61,7 +61,7 @@ func revisionsOf(c istioinstall.Configuration) (all []*revision, unreadable []me
 		} else if err := r.parse(); err != nil {
 			unreadable = append(unreadable, r.finding(codeUnreadable, "", "Istio's meshConfig does not parse: "+err.Error(),
 				"correct it; until then, its settings cannot be compared with MeshSettings"))
-		} else {
+		} else if r.hasControlPlane() {
 			all, byID[r.ID()] = append(all, r), r
 		}
 	}
@@ -81,6 +81,17 @@ func revisionsOf(c istioinstall.Configuration) (all []*revision, unreadable []me
 	return all, unreadable
 }
 
+// hasControlPlane is false for an IstioOperator that installs only other components, such as gateways. Its meshConfig has no effect.
+func (r *revision) hasControlPlane() bool {
+	if enabled, set := at(r.operator, "components.pilot.enabled").(bool); set {
+		return enabled
+	}
+	return text(r.operator, "profile") != "empty"
+}
+
+// maxDepth limits the nesting of a meshConfig, because the conversion compiles an invalid value once for each level.
+const maxDepth = 16
+
 func (r *revision) parse() error {
 	var whole any
 	if err := yaml.Unmarshal([]byte(r.Text), &whole); err != nil {
@@ -98,6 +109,9 @@ func (r *revision) parse() error {
 		object, ok := part.(fields)
 		if !ok && part != nil {
 			return errors.New("it is not a mapping of field names to values")
+		}
+		if depth(object) > maxDepth {
+			return fmt.Errorf("it is nested more than %d levels deep", maxDepth)
 		}
 		r.written = merged(r.written, camelCased(object))
 	}
@@ -151,6 +165,20 @@ func (r *revision) convert(ownDomain string) {
 	}
 	r.compiled, _ = compile(r.spec)
 	r.warnOfIgnoredValues()
+	if federation == "" {
+		r.warnOfAliases()
+	}
+}
+
+// warnOfAliases records the aliases that have the form of a member's trust domain, CLUSTER.FEDERATION.
+func (r *revision) warnOfAliases() {
+	aliases := slices.DeleteFunc(slices.Clone(r.compiled.Aliases), func(a string) bool { return a == r.domain() || strings.Count(a, ".") < 2 })
+	if len(aliases) > 0 {
+		f := r.finding(codeTrust, aliasesKey, "in MeshSettings, workloads of these aliases count as this cluster's: "+strings.Join(aliases, ", "),
+			"remove the trust domains of Isthmus clusters from "+aliasesKey+" in MeshSettings; only Istio needs them")
+		f.Level = mesh.LevelWarning
+		r.dropped = append(r.dropped, f)
+	}
 }
 
 // withEffect omits the fields that are empty, or that MeshSettings would skip.

@@ -84,3 +84,12 @@ func leaves(object fields, prefix string) (paths []string) {
 	}
 	return paths
 }
+
+// depth returns the number of levels of nested objects. It does not enter lists, whose items are converted whole.
+func depth(object fields) (n int) {
+	for _, value := range object {
+		inner, _ := value.(fields)
+		n = max(n, 1+depth(inner))
+	}
+	return n
+}

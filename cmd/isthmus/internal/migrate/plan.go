@@ -63,6 +63,7 @@ type Plan struct {
 	HelmValues   map[string]any `json:"helmValues"`
 	MeshSettings map[string]any `json:"meshSettings"`
 	IstioChanges []string       `json:"istioChanges"`
+	IstioRoots   []Root         `json:"istioRoots"`
 	// Blockers apply to every namespace that has not moved.
 	Blockers       []mesh.Finding `json:"blockers"`
 	Namespaces     []*Namespace   `json:"namespaces"`
@@ -70,8 +71,10 @@ type Plan struct {
 	Differences    []string       `json:"differences"`
 	IstioRemovable bool           `json:"istioRemovable"`
 	Next           string         `json:"next"`
-	// Unreliable are the blockers because of which MeshSettings must not be applied.
+	// Unreliable are the errors because of which MeshSettings must not be applied.
 	Unreliable []mesh.Finding `json:"-"`
+	// SettingsFindings are what -o yaml reports.
+	SettingsFindings []mesh.Finding `json:"-"`
 }
 
 // planner holds the state of one call of [New].
@@ -105,7 +108,7 @@ func New(in Input) Plan {
 	}
 	p.MeshSettings, p.HelmValues, p.Differences = p.object(spec), p.helmValues(), p.differences()
 	p.IstioRemovable = in.Istio.Installed && p.hasIstio && p.istioPods == 0 && p.BlockerCount() == 0
-	p.Next = p.nextStep()
+	p.Next, p.IstioRoots, p.SettingsFindings = p.nextStep(), p.trustedRoots(spec), p.settingsFindings()
 	return p.Plan
 }
 
@@ -155,15 +158,23 @@ func (p *planner) checkConfiguration() {
 	for _, limit := range p.input.Limits {
 		problems = append(problems, unknown("the whole cluster", limit))
 	}
-	if p.hasIstio && len(p.in.MeshConfigs) == 0 && p.in.Unlisted == nil {
+	for _, f := range p.input.Findings { // a document that cannot be read may be a meshConfig
+		if !p.input.InCluster && isError(f) && (f.Code == mesh.CodeUnreadable || f.Code == mesh.CodeUnknownKind) {
+			p.Unreliable = append(p.Unreliable, f)
+		}
+	}
+	explained := slices.ContainsFunc(p.Problems, func(f mesh.Finding) bool { return f.Code == codeUnreadable })
+	if p.hasIstio && len(p.revisions) == 0 && !explained {
 		f := mesh.Finding{
 			Code: codeUnreadable, Level: mesh.LevelWarning, Message: "no meshConfig was found, so its protections are not checked",
 			Fix: "include the IstioOperator, or the output of: kubectl -n istio-system get configmap istio istio-ca-root-cert -o yaml",
 		}
 		if !p.input.InCluster {
 			p.Warnings = append(p.Warnings, f)
+			f.Level = mesh.LevelError
+			p.Unreliable = append(p.Unreliable, f)
 		} else {
-			f.Fix = "restore the ConfigMap istio or istio-REVISION, which has the meshConfig in its key mesh"
+			f.Fix = "name istiod's namespace with --istio-namespace, or restore its ConfigMap istio or istio-REVISION"
 			problems = append(problems, f)
 		}
 	}
@@ -274,7 +285,8 @@ func (p *planner) checkTrust() {
 		f.Fix = "include the output of: kubectl -n istio-system get configmap " + istioinstall.RootMap + " -o yaml"
 		p.Warnings = append(p.Warnings, f)
 	case p.in.Root == nil && p.in.Unlisted == nil:
-		f.Message, f.Fix = "no namespace has the ConfigMap "+istioinstall.RootMap, "check that istiod runs; it writes its root certificate there"
+		f.Message = "Istio's namespace lacks the ConfigMap " + istioinstall.RootMap
+		f.Fix = "check that istiod runs; it writes its root certificate there"
 		p.Blockers = append(p.Blockers, f)
 	case p.in.Installed && !p.TrustsIstio() && p.in.SettingsErr == nil:
 		f.Object, f.Message, f.Fix = settingsID, "trustIstio is not set, so the two meshes cannot use mTLS with each other", applySettings
@@ -346,5 +358,5 @@ func (p *planner) nextStep() string {
 	if p.BlockerCount() > 0 {
 		return "Resolve the blockers of the remaining namespaces, and run this command again."
 	}
-	return "Only Istio's gateways are left. Move them as docs/from-istio.md describes."
+	return "Only Istio's gateways are left. Move them in place, as docs/from-istio.md describes."
 }

@@ -29,6 +29,7 @@ func (p *planner) first() *revision {
 	return p.revisions[0]
 }
 
+// helmValues enables no gateway. The chart's would serve Istio's Gateways without their Service's restrictions, ports and policies.
 func (p *planner) helmValues() fields {
 	values, spec := fields{}, with(p.first().operator, "meshConfig", p.first().written)
 	set := func(applies bool, path string, value any) {
@@ -42,8 +43,6 @@ func (p *planner) helmValues() fields {
 	set(p.hasIstio, "injection.istioLabel", false)
 	set(p.input.ClusterDomain != "" && string(p.input.ClusterDomain) != defaultDomain, "clusterDomain", string(p.input.ClusterDomain))
 	set(p.roles[istioinstall.IstioCNI] > 0, "cni.enabled", true)
-	set(p.hasIngress(), "ingress.enabled", true)
-	set(p.hasEgress(), "egress.enabled", true)
 	return values
 }
 
@@ -90,6 +89,8 @@ func (p *planner) differences() []string {
 		{len(list(p.spec, settings.LuaNamespaces.Field)) > 0, "Lua runs only for the namespaces in luaNamespaces. A script can read the " +
 			"keys of the proxies that run it, so check who may write EnvoyFilters there before you apply the MeshSettings."},
 		{has[config.KindGateway] || p.hasIngress(), "Istio's policies do not know the identities of Isthmus's gateways, so move gateways last."},
+		{has[config.KindGateway] || p.hasIngress(), "Gateways move in place, with their Service. Do not enable the chart's ingress gateway: " +
+			"it would serve the same Gateways at a new address, without the restrictions and policies of yours."},
 		{p.hasEgress(), "An egress gateway serves only the sidecars of its own mesh, so run one in each mesh until the last client has moved."},
 	} {
 		if d.matters {

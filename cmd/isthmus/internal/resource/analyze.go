@@ -30,7 +30,8 @@ it checks the files alone, and Services as for Kubernetes.
 
 On Kubernetes, Isthmus need not be installed. The command lists Services, Istio resources, pods and
 EndpointSlices, and skips the checks that your RBAC permissions do not allow. It also reads Istio's
-meshConfig, from the cluster or the files: a protection that MeshSettings lacks is an error.
+meshConfig, from the cluster or the files. A protection that MeshSettings lacks is an error. With
+files it is a warning, unless MeshSettings has trustIstio.
 
 The exit code is 79 if any finding is an error. docs/reference/findings.md explains each code.`,
 		Example: `  isthmus analyze canary.yaml
@@ -70,6 +71,7 @@ The exit code is 79 if any finding is an error. docs/reference/findings.md expla
 		},
 	}
 	files.AddFlags(c)
+	g.ReadsIstio(c)
 	c.Flags().TextVar(&domain, "cluster-domain", domain, "DNS `domain` of the Kubernetes cluster's Services (default: that of the installed control plane, or cluster.local)")
 	return cli.Interruptible(g.Dated(c))
 }
@@ -97,7 +99,7 @@ func filesOf(request *admin.ApplyRequest) []config.File {
 func analyzeAlone(g *cli.Globals, offline Config, request *admin.ApplyRequest, domain mesh.ClusterDomain, reason string) error {
 	g.Printer.Progressf("%s: checking the files without any cluster's configuration", reason)
 	objects, findings := decoded(request, domain)
-	findings = append(findings, compared(istioInFiles(request, objects))...)
+	findings = append(findings, comparedInFiles(istioInFiles(g, request, objects))...)
 	return printAnalyzed(&g.Printer, docOfFound(append(findings, offline.Analyze(nil, objects)...)))
 }
 
@@ -118,11 +120,11 @@ func analyzeKubernetes(ctx context.Context, g *cli.Globals, offline Config, requ
 	}
 	if len(request.GetFiles()) > 0 {
 		objects, found := decoded(request, cluster.Domain)
-		found = append(found, comparedInCluster(ctx, istioInFiles(request, objects), cluster)...)
+		found = append(found, comparedInCluster(ctx, g, istioInFiles(g, request, objects), cluster)...)
 		return printAnalyzed(&g.Printer, docOfFound(append(found, cluster.Planned(objects)...)))
 	}
 	g.Printer.Progressf("%s read", output.Count(cluster.Objects, "object"))
-	istio := compared(cluster.istio(ctx))
+	istio := compared(cluster.istio(ctx, g))
 	return printAnalyzed(&g.Printer, docOfFound(append(istio, cluster.Findings(g.Namespace)...)))
 }
 

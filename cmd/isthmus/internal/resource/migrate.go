@@ -38,8 +38,9 @@ needs, the defaults that differ, and the next step. Each namespace is ready, mov
 Run it again after each step; it says when Istio can be removed. The exit code is 79 if anything is
 blocked.
 
--o yaml prints only the MeshSettings, with the fields that the cluster's already has. It fails only if
-Istio's configuration is unreadable or contradictory, or if its root certificate has expired.`,
+-o yaml prints only the MeshSettings, with the fields that the cluster's already has. The findings, and
+the source and fingerprint of each root certificate, go to stderr. It fails if a file is unreadable, if
+Istio's meshConfig is missing, unreadable or contradictory, or if its root certificate has expired.`,
 		Example: `  isthmus --context east migrate
   isthmus --context east migrate -o yaml | kubectl --context east apply -f -
   isthmus migrate -R manifests`,
@@ -50,7 +51,7 @@ Istio's configuration is unreadable or contradictory, or if its root certificate
 			}
 			var in migrate.Input
 			if len(request.GetFiles()) > 0 {
-				in = filesToMigrate(offline, request, domain)
+				in = filesToMigrate(g, offline, request, domain)
 			} else if in, err = clusterToMigrate(c.Context(), g, offline, domain); err != nil {
 				return err
 			}
@@ -59,15 +60,16 @@ Istio's configuration is unreadable or contradictory, or if its root certificate
 		},
 	}
 	files.AddFlags(c)
+	g.ReadsIstio(c)
 	c.Flags().TextVar(&domain, "cluster-domain", domain,
 		"DNS `domain` of the Kubernetes cluster's Services (default: that of the installed control plane, or cluster.local)")
 	return cli.Interruptible(c)
 }
 
-func filesToMigrate(offline Config, request *admin.ApplyRequest, domain mesh.ClusterDomain) migrate.Input {
+func filesToMigrate(g *cli.Globals, offline Config, request *admin.ApplyRequest, domain mesh.ClusterDomain) migrate.Input {
 	objects, findings := decoded(request, domain)
 	return migrate.Input{
-		Istio: istioInFiles(request, objects), Objects: output.Map(objects, config.Object.ID),
+		Istio: istioInFiles(g, request, objects), Objects: output.Map(objects, config.Object.ID),
 		Findings: append(findings, offline.Analyze(nil, objects)...), ClusterDomain: domain,
 	}
 }
@@ -83,14 +85,15 @@ func clusterToMigrate(ctx context.Context, g *cli.Globals, offline Config, domai
 		return migrate.Input{}, err
 	}
 	return migrate.Input{
-		Istio: cluster.istio(ctx), Objects: cluster.Names, Findings: cluster.Findings(""),
+		Istio: cluster.istio(ctx, g), Objects: cluster.Names, Findings: cluster.Findings(""),
 		InCluster: true, Pods: cluster.Meshed, Limits: cluster.Limits, ClusterDomain: cluster.Domain,
 	}, nil
 }
 
 // istioInFiles returns Istio's configuration in the files, with the MeshSettings among their objects.
-func istioInFiles(request *admin.ApplyRequest, objects []config.Object) istioinstall.Configuration {
-	out := config.IstioConfiguration(filesOf(request), request.GetDefaultNamespace())
+func istioInFiles(g *cli.Globals, request *admin.ApplyRequest, objects []config.Object) istioinstall.Configuration {
+	unset := istioinstall.Namespaces(g.IstioNamespaces)[0] // an IstioOperator often has no namespace
+	out := config.IstioConfiguration(filesOf(request), unset).Within(g.IstioNamespaces)
 	if i := slices.IndexFunc(objects, func(o config.Object) bool { return o.Kind == config.KindMeshSettings }); i >= 0 {
 		out.Settings = objects[i].JSON
 	}
@@ -102,20 +105,33 @@ func compared(istio istioinstall.Configuration) []mesh.Finding {
 	return migrate.Compare(istio, time.Now()).Findings()
 }
 
-// comparedInCluster is compared for files that would be applied to a cluster. Files with neither a meshConfig nor
+// comparedInFiles is compared for files, which may be a part of a configuration or hold several clusters'. The findings are
+// warnings, unless trustIstio shows that a move is under way.
+func comparedInFiles(istio istioinstall.Configuration) []mesh.Finding {
+	c := migrate.Compare(istio, time.Now())
+	return output.Map(c.Findings(), func(f mesh.Finding) mesh.Finding {
+		if !c.TrustsIstio() {
+			f.Level = mesh.LevelWarning
+		}
+		return f
+	})
+}
+
+// comparedInCluster is comparedInFiles for files that would be applied to a cluster. Files with neither a meshConfig nor
 // a MeshSettings change nothing about the comparison, and get no finding.
-func comparedInCluster(ctx context.Context, files istioinstall.Configuration, cluster *Cluster) []mesh.Finding {
-	if files.Settings == nil && len(files.MeshConfigs) == 0 {
+func comparedInCluster(ctx context.Context, g *cli.Globals, files istioinstall.Configuration, cluster *Cluster) []mesh.Finding {
+	if files.Settings == nil && len(files.MeshConfigs)+len(files.Ignored) == 0 {
 		return nil
 	}
-	istio := cluster.istio(ctx)
+	istio := cluster.istio(ctx, g)
 	if files.Settings != nil {
 		istio.Settings, istio.SettingsErr = files.Settings, nil
 	}
 	if len(files.MeshConfigs) > 0 {
 		istio.MeshConfigs, istio.Unlisted = files.MeshConfigs, nil
 	}
-	return compared(istio)
+	istio.Ignored = append(files.Ignored, istio.Ignored...)
+	return comparedInFiles(istio)
 }
 
 func printPlan(p *output.Printer, plan migrate.Plan) error {
@@ -131,9 +147,12 @@ func printPlan(p *output.Printer, plan migrate.Plan) error {
 }
 
 func printSettings(p *output.Printer, plan migrate.Plan) error {
+	report.PrintFindings(p, p.Progressf, docOfFound(plan.SettingsFindings))
 	if n := len(plan.Unreliable); n > 0 {
-		report.PrintFindings(p, p.Progressf, docOfFound(plan.Unreliable))
 		return report.Refusal("cannot derive MeshSettings: " + output.Count(n, "error") + " found")
+	}
+	for _, root := range plan.IstioRoots {
+		p.Progressf("trustIstio has the root certificate %s", output.Clean(root.String()))
 	}
 	if plan.BlockerCount() > 0 {
 		p.Progressf("after you apply this, run isthmus migrate again to see what still blocks the move")
@@ -165,6 +184,7 @@ func printPlanText(p *output.Printer, plan migrate.Plan) {
 	}
 	printYAML("Helm values", plan.HelmValues)
 	printYAML("MeshSettings (-o yaml prints only this)", plan.MeshSettings)
+	printList("Root certificates in trustIstio", output.Map(plan.IstioRoots, migrate.Root.String))
 	printList("Changes in Istio", plan.IstioChanges)
 	printList("Differences from Istio (docs/from-istio.md lists all)", plan.Differences)
 	printFindings("Warnings", plan.Warnings)

@@ -53,11 +53,16 @@ func (c *istioCluster) read(context.Context, cli.Kubernetes, string, mesh.Cluste
 	}
 	out.Findings = func(namespace string) []mesh.Finding { return append(findings, analyzed.Findings(namespace)...) }
 	out.Planned = analyzed.Planned
-	out.Istio = func(context.Context) istioinstall.Configuration { return c.Configuration }
+	out.Istio = func(context.Context, []string) istioinstall.Configuration { return c.Configuration }
 	return out, nil
 }
 
 func (c *istioCluster) run(t testing.TB, stdin string, args ...string) (stdout string, code int) {
+	stdout, _, code = c.runWithStderr(t, stdin, args...)
+	return stdout, code
+}
+
+func (c *istioCluster) runWithStderr(t testing.TB, stdin string, args ...string) (stdout, stderr string, code int) {
 	if c != nil {
 		args = append(args, "--context", "east")
 	}
@@ -72,10 +77,10 @@ func (c *istioCluster) run(t testing.TB, stdin string, args ...string) (stdout s
 	if code != 0 && code != exitFindings {
 		t.Fatalf("%v: exit %d: %s", args, code, errs.String())
 	}
-	return out.String(), code
+	return out.String(), errs.String(), code
 }
 
-// errors returns "CODE path" of each error of analyze.
+// errors returns "CODE path" of each finding of analyze about the meshConfig. With files, they must be only warnings.
 func (c *istioCluster) errors(t *testing.T, files string) (found []string) {
 	t.Helper()
 	out, code := c.run(t, files, "analyze", "-o", "json")
@@ -84,11 +89,11 @@ func (c *istioCluster) errors(t *testing.T, files string) (found []string) {
 		t.Fatalf("%v: %s", err, out)
 	}
 	for _, f := range doc.Findings {
-		if f.Level == "error" && f.Fix != "" {
+		if strings.HasPrefix(f.Code, "ISM014") && f.Fix != "" {
 			found = append(found, strings.TrimSpace(f.Code+" "+f.Path))
 		}
 	}
-	if (code == exitFindings) != (len(found) > 0) {
+	if (code == exitFindings) != (len(found) > 0 && files == "") {
 		t.Errorf("exit %d with the errors %v", code, found)
 	}
 	return found
@@ -181,8 +186,14 @@ func TestAnalyzeComparesMeshConfigWithMeshSettings(t *testing.T) {
 		"invalid authorizer": {istio(fmt.Sprintf(authorizer, "00000")), []string{"ISM0140 extensionProviders[0]"}},
 		"trusted proxies": {istio("defaultConfig: {gatewayTopology: {numTrustedProxies: 2}}"),
 			[]string{"ISM0140 defaultConfig.gatewayTopology.numTrustedProxies"}},
-		"misspelt mode": {istio("outboundTrafficPolicy: {mode: REGISTRYONLY}"), []string{"ISM0140 outboundTrafficPolicy.mode"}},
-		"not YAML":      {istio("a: [b"), []string{"ISM0141"}},
+		"misspelt mode":              {istio("outboundTrafficPolicy: {mode: REGISTRYONLY}"), []string{"ISM0140 outboundTrafficPolicy.mode"}},
+		"not YAML":                   {istio("a: [b"), []string{"ISM0141"}},
+		"too deep":                   {istio(strings.Repeat("{a: ", 3000) + "1" + strings.Repeat("}", 3000)), []string{"ISM0141"}},
+		"a tenant's":                 {configMap("shop", "istio", closed), []string{"ISM0145"}},
+		"an operator for gateways":   {istio(closed) + meshSettings("{"+closed+"}") + operator("{profile: empty}"), nil},
+		"an operator without istiod": {istio(closed) + meshSettings("{"+closed+"}") + operator("{components: {pilot: {enabled: false}}}"), nil},
+		"an operator for istiod": {operator("{profile: empty, components: {pilot: {enabled: true}}, meshConfig: {" + closed + "}}"),
+			[]string{"ISM0140 outboundTrafficPolicy"}},
 		"not a mapping": {istio("- a"), []string{"ISM0141"}},
 		"revisions":     {istio("") + configMap("istio-system", "istio-canary", closed) + meshSettings("{"+closed+"}"), []string{"ISM0142"}},
 		"AKS merges two maps": {configMap("aks-istio-system", "istio-asm-1-27", "accessLogFile: /dev/stdout") +
@@ -345,7 +356,7 @@ spec:
   meshConfig: {accessLogFile: /dev/stdout, connectTimeout: 1s, enableAutoMtls: false}
 `+istioObject("security", "PeerAuthentication", "shop", "a", "{mtls: {mode: STRICT}}"))
 	got, _ := json.Marshal([]any{states, plan.HelmValues, plan.MeshSettings["spec"], plan.Warnings[0].Path})
-	const want = `["shop=ready",{"cni":{"enabled":true},"egress":{"enabled":true},"injection":{"istioLabel":false}},` +
+	const want = `["shop=ready",{"cni":{"enabled":true},"injection":{"istioLabel":false}},` +
 		`{"accessLogFile":"/dev/stdout","rootNamespace":"mesh"},"connectTimeout"]`
 	if notes := strings.Join(plan.Differences, "\n"); string(got) != want || !strings.Contains(notes, "enableAutoMtls") ||
 		!strings.Contains(notes, "egress gateway") || strings.Contains(notes, "JWKS") {

@@ -39,14 +39,14 @@ type Cluster struct {
 	// Meshed are the pods of Istio and of Isthmus.
 	Meshed []istioinstall.Pod
 	// Istio reads Istio's mesh-wide configuration; nil means that there is none.
-	Istio func(context.Context) istioinstall.Configuration
+	Istio func(ctx context.Context, namespaces []string) istioinstall.Configuration
 }
 
-func (c *Cluster) istio(ctx context.Context) istioinstall.Configuration {
+func (c *Cluster) istio(ctx context.Context, g *cli.Globals) istioinstall.Configuration {
 	if c.Istio == nil {
 		return istioinstall.Configuration{}
 	}
-	return c.Istio(ctx)
+	return c.Istio(ctx, g.IstioNamespaces)
 }
 
 // Commands returns the top-level commands of this package.

@@ -1,0 +1,51 @@
+package install
+
+import (
+	"context"
+	"fmt"
+	"testing"
+
+	"isthmus.dev/isthmus/cmd/isthmus/internal/client"
+)
+
+// gatewayServices lists the chart's Service, and then others.
+type gatewayServices struct {
+	client.Platform
+	objects []string
+}
+
+func (p gatewayServices) List(_ context.Context, _ string, visit func(string, []byte)) error {
+	visit("Service isthmus-system/isthmus-ingressgateway", []byte(p.objects[0]))
+	for _, object := range p.objects[1:] {
+		visit("Service istio-ingress/front", []byte(object))
+	}
+	return nil
+}
+
+func TestCheckNamesPublicCopyOfPrivateGateway(t *testing.T) {
+	service := func(kind, annotation, ranges string) string {
+		return fmt.Sprintf(`{"metadata": {"annotations": {%s}},
+			"spec": {"type": %q, "selector": {"istio": "ingressgateway"}, "loadBalancerSourceRanges": [%s]}}`, annotation, kind, ranges)
+	}
+	annotated := func(annotation string) string { return service("LoadBalancer", annotation, "") }
+	public, ranges, inner := annotated(""), service("LoadBalancer", "", `"10.0.0.0/8"`), service("ClusterIP", "", "")
+	const prefix = `"service.beta.kubernetes.io/`
+	for name, c := range map[string]struct {
+		services []string
+		warnings int
+	}{
+		"source ranges":      {[]string{public, ranges}, 1},
+		"no load balancer":   {[]string{public, inner}, 1},
+		"internal on GKE":    {[]string{public, annotated(`"networking.gke.io/load-balancer-type": "Internal"`)}, 1},
+		"internal on Azure":  {[]string{public, annotated(prefix + `azure-load-balancer-internal": "true"`)}, 1},
+		"internal on AWS":    {[]string{public, annotated(prefix + `aws-load-balancer-scheme": "internal"`)}, 1},
+		"public on Azure":    {[]string{public, annotated(prefix + `azure-load-balancer-internal": "false"`)}, 0},
+		"both restricted":    {[]string{ranges, ranges}, 0},
+		"a second Service":   {[]string{public, inner, public}, 0},
+		"another workload's": {[]string{public, `{"spec": {"selector": {"app": "web"}}}`}, 0},
+	} {
+		if got := checkExposure(t.Context(), gatewayServices{objects: c.services}); len(got) != c.warnings {
+			t.Errorf("%s: got %+v, want %d warnings", name, got, c.warnings)
+		}
+	}
+}
