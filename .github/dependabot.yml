@@ -1,8 +1,9 @@
 version: 2
 updates:
-  # The modules that make vuln scans. The others pin the programs that tests run against.
+  # Only the shipped module. Those below hack pin the programs that tests run against, or import each other by a replace
+  # directive and must be updated together.
   - package-ecosystem: gomod
-    directories: [/, /hack/images, /hack/images/push]
+    directory: /
     schedule: {interval: weekly}
     groups:
       go: {patterns: ['*'], update-types: [minor, patch]}

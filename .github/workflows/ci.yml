@@ -9,7 +9,19 @@ concurrency:
   group: ci-${{ github.ref }}
   cancel-in-progress: ${{ github.event_name == 'pull_request' }}
 jobs:
+  # The targets of .ci/run, in parallel.
   test:
+    name: ${{ matrix.name }}
+    strategy:
+      fail-fast: false
+      matrix:
+        include:
+          - {name: short, targets: test scenarios-short}
+          - {name: integration, targets: test-integration}
+          - {name: checks, targets: compat lint-new race-short}
+          - {name: kubernetes, targets: test-kube-short}
+    env:
+      RAPID_SEED: 1
     timeout-minutes: 90
     runs-on: ubuntu-24.04
     container:
@@ -21,5 +33,14 @@ jobs:
         with:
           fetch-depth: 0 # the version and the compatibility tests need the history
           persist-credentials: false
-      - run: git config --global --add safe.directory '*'
-      - run: .ci/run
+      - uses: ./.github/actions/setup
+      - uses: actions/cache@v5
+        with:
+          path: |
+            /go/pkg/mod/cache/download
+            ~/.cache/go-build
+            ~/.cache/staticcheck
+            ~/.cache/isthmus
+            .cache/releases
+          key: ${{ matrix.name }}-${{ hashFiles('**/go.sum', 'hack/compat/releases') }}
+      - run: make ${{ matrix.targets }}

@@ -6,6 +6,13 @@ on:
 permissions:
   contents: read
 jobs:
+  envoy:
+    runs-on: ubuntu-24.04
+    steps:
+      - uses: actions/checkout@v6
+        with:
+          persist-credentials: false
+      - run: hack/envoy-latest.sh
   list:
     runs-on: ubuntu-24.04
     outputs:
@@ -35,11 +42,10 @@ jobs:
         with:
           fetch-depth: 0 # the version and the compatibility tests need the history
           persist-credentials: false
-      - run: git config --global --add safe.directory '*'
-      - run: .ci/install bzip2 jq mmdebstrap rpm unzip xz-utils
+      - uses: ./.github/actions/setup
+      - run: .ci/install jq mmdebstrap rpm unzip xz-utils
       - if: matrix.stage == 'test-verifiers'
         run: .ci/install default-jdk-headless nodejs openssl
-      - uses: mamba-org/setup-micromamba@v2
       - if: matrix.stage == 'fuzz'
         uses: actions/cache@v5
         with:
