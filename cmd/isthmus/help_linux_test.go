@@ -67,3 +67,11 @@ func TestEveryCommandHasHelpAndExample(t *testing.T) {
 		}
 	}
 }
+
+func TestEveryCommandIsInAGroup(t *testing.T) {
+	for _, c := range commandTree(t).Commands() {
+		if c.IsAvailableCommand() && c.GroupID == "" && c.Name() != "completion" && c.Name() != "version" {
+			t.Errorf("add %s to a group in internal/root/help.go", c.CommandPath())
+		}
+	}
+}

@@ -143,7 +143,8 @@ func acceptsArguments(c *cobra.Command) bool { return strings.Contains(c.Use, " 
 
 func subcommand(c *cobra.Command, name string) *cobra.Command {
 	for _, child := range c.Commands() {
-		if child.Name() == name || child.HasAlias(name) {
+		onlySuggests := child.Hidden && child.DisableFlagParsing
+		if !onlySuggests && (child.Name() == name || child.HasAlias(name)) {
 			return child
 		}
 	}

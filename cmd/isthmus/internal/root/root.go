@@ -74,6 +74,8 @@ Exit codes: 0 success, 1 failure, 2 differences found, 64 usage error, 69 contro
 		root.AddCommand(build(g))
 	}
 	announceContext(root, g)
+	groupCommands(root)
+	suggestClusterJoin(root)
 	root.InitDefaultCompletionCmd() // now, so that cli.Run prepares it too
 	addCompletionExamples(root)
 	return root
