@@ -34,8 +34,8 @@ func TestImports(t *testing.T) {
 			}
 		})
 	}
-	for _, room := range slices.Concat(archtest.Rooms...) {
-		if len(graph.Own(room+"/...")) == 0 && !later[room] {
+	for _, room := range append(slices.Concat(archtest.Rooms...), archtest.Domain...) {
+		if room != archtest.DomainLayer && len(graph.Own(room+"/...")) == 0 && !later[room] {
 			t.Errorf("the room %s is empty: correct archtest.Rooms, or list it in this test as coming later", room)
 		}
 	}
@@ -124,6 +124,9 @@ func TestRulesBite(t *testing.T) {
 		{"no import runs up", "a room without a place", archtest.Graph{m + "nowhere/chart": {m + "mesh"}}, false},
 		{"no import runs up", "into a room without a place", archtest.Graph{m + "controlplane/app": {m + "nowhere/chart"}}, false},
 		{"no import runs up", "down, past rooms between", archtest.Graph{m + "demo/host": {m + "internal/exit", m + "internal/hint"}}, true},
+		{"no import runs up", "from the domain to mesh", archtest.Graph{m + "internal/boundary": {m + "mesh"}}, true},
+		{"no import runs up", "from the domain to rule", archtest.Graph{m + "internal/tunnels": {m + "rule"}}, false},
+		{"no import runs up", "from a helper to the domain", archtest.Graph{m + "internal/output": {m + "internal/spill"}}, false},
 		{"no import runs up", "in its own room", archtest.Graph{m + "internal/cli": {m + "internal/output"}}, true},
 		{"no import runs up", "the standard library and other modules", archtest.Graph{m + "nowhere/chart": {"fmt", "example.com/x"}}, true},
 

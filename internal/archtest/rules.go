@@ -25,8 +25,19 @@ var Rooms = [][]string{
 	{"federation", "discovery", "proxy"},
 	{"trust", "config", "xds", "deploy"},
 	{"rule"},
+	{DomainLayer},
 	{"mesh", "api"},
 	{"internal"},
+}
+
+// DomainLayer is the layer of the packages in Domain. It has no directory of its own.
+const DomainLayer = "domain"
+
+// Domain lists the packages below internal that hold the mesh's own types, which other modules must not import.
+// They may import mesh. The other packages below internal may import neither.
+var Domain = []string{
+	"internal/admission", "internal/boundary", "internal/envoyfilter", "internal/guard", "internal/hostowners", "internal/installation",
+	"internal/istioinstall", "internal/istiotrust", "internal/meshverdict", "internal/settings", "internal/spill", "internal/tunnels",
 }
 
 // vocabulary is package mesh, and the shared types that are not exported to other modules.
@@ -193,7 +204,7 @@ var Rules = []Rule{
 	},
 	{
 		Name:      "no import runs up",
-		Reason:    "a room is understood by what is below it (Rooms); two that import each other can only be read, and changed, as one",
+		Reason:    "a room is understood by what is below it (Rooms, Domain); two that import each other can only be read, and changed, as one",
 		Subjects:  []string{"..."},
 		Reach:     Direct,
 		Forbidden: up,
@@ -217,8 +228,8 @@ func roomOf(pkg string) string {
 	if matches(pkg, "internal/rpc/...") { // generated from api/rpc
 		return "api"
 	}
-	if pkg == "internal/tunnels" { // extends package mesh without exporting more names
-		return "mesh"
+	if matchesAny(pkg, Domain) {
+		return DomainLayer
 	}
 	if top, _, _ := strings.Cut(pkg, "/"); levelOf(top) >= 0 {
 		return top
