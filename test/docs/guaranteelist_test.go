@@ -30,6 +30,8 @@ var guarantees = []guarantee{
 	// Guarantees.
 	{"uses TLS 1.3", "controlplane/translate.TestSidecarAcceptsOnlyTLS13"},
 	{"without session resumption", "test/e2e.TestHostile"},
+	{"Sidecars agree on the hybrid X25519MLKEM768", "controlplane/translate.TestSidecarsAgreeOnPostQuantumKeyExchange"},
+	{"So do control planes", "federation/tunnel.TestControlPlanesAgreeOnPostQuantumKeyExchange trust/anchor.TestTLS"},
 	{"gateways do not decrypt it", "controlplane/translate.TestLive test/e2e.TestWire"},
 	{"Name constraints limit each intermediate CA", "trust/anchor.TestAttacks trust/anchor.TestEnvoy"},
 	{"enforces a ServiceExport's list of clusters",
