@@ -75,10 +75,13 @@ var (
 	comment = regexp.MustCompile(` *<!-- if (.*) -->`)
 )
 
-// newFeatures is the heading of the entries that ask nothing of a user who upgrades.
-const newFeatures = "What is new"
+// The headings of the entries that ask nothing of a user who upgrades.
+const (
+	newFeatures = "What is new"
+	fixes       = "Fixes and smaller additions"
+)
 
-// Since returns the entries of every version after the installed one, in the changelog's order, except new features.
+// Since returns the entries of every version after the installed one, in the changelog's order, except features and fixes.
 func Since(installed *semver.Version) ([]Note, error) {
 	var notes []Note
 	for _, section := range strings.Split(changelog, "\n## ")[1:] {
@@ -91,7 +94,7 @@ func Since(installed *semver.Version) ([]Note, error) {
 			entry = strings.Join(strings.Fields(entry), " ")
 			if heading, ok := strings.CutPrefix(entry, "### "); ok {
 				group = heading
-			} else if entry != "" && !strings.EqualFold(group, newFeatures) {
+			} else if entry != "" && !strings.EqualFold(group, newFeatures) && group != fixes {
 				note, err := parseEntry(entry)
 				if err != nil {
 					return nil, fmt.Errorf("changelog entry %.40q: %w", entry, err)

@@ -24,12 +24,12 @@ func TestEveryEntryBecomesAPlainNote(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	changes := regexp.MustCompile(`(?s)\n### What is new\n.*?\n#`).ReplaceAllString(changelog, "")
+	changes := regexp.MustCompile(`### (What is new|Fixes and smaller additions)\n\n(- [^\n]*\n)*`).ReplaceAllString(changelog, "")
 	if want := strings.Count(changes, "\n- "); len(notes) < want {
 		t.Errorf("got %d notes for %d list items", len(notes), want)
 	}
 	for _, note := range notes {
-		if strings.Contains(strings.ToLower(note.Group), "new") {
+		if strings.Contains(strings.ToLower(note.Group), "new") || strings.HasPrefix(note.Group, "Fixes") {
 			t.Errorf("%q is listed under %q; new features belong under %q, and are no notes", note.Text, note.Group, newFeatures)
 		}
 		for _, markup := range []string{"<!--", "](", "###"} {
