@@ -81,7 +81,7 @@ test: build capabilities unit-quick e2e-smoke ## after each edit: unit tests, an
 test-integration: build capabilities verify-dashboard unit-integration e2e-integration ## before a pull request: tests with real servers, simulations, more end-to-end tests
 
 # The release gate and the searches, quickest stages first. Each is a target that builds what it needs; hack/testall records its result.
-GATE_STAGES = compat lint-new verify-dashboard unit e2e scenarios-short race test-spire test-networks test-root-key test-replicas \
+GATE_STAGES = compat lint-new docs verify-dashboard unit e2e scenarios-short race test-spire test-networks test-root-key test-replicas \
 	test-verifiers test-federation scenarios-long e2e-long compat-guides test-release test-machines $(KUBE_STAGES)
 SEARCH_STAGES = scenarios mutants soak-trust fuzz soak
 # A stage that STAGES names must pass at this commit. Otherwise its pass at an earlier one is enough.
@@ -249,6 +249,10 @@ figures-telemetry: build ## measure the cost of collecting, storing and exchangi
 	@go test ./controlplane/translate ./controlplane/telemetry/... ./controlplane/stat ./federation/observe/... ./proxy/metrics/... -p 1 -count=1 -v \
 		-timeout 30m -run '^(TestHostilePeers|TestQuiet|TestReportSize|TestFigures|TestBudget)$$' -bench '^Benchmark(Counting|Hour|Query|Add|Proxies|Edges)$$' -benchtime 1x | \
 		awk '/figure: / { sub(/.*figure: /, ""); print; fflush() } /^Benchmark.*\t/ { print; fflush() } /^(FAIL|--- FAIL)/ { print; bad = 1 } END { exit bad }'
+
+.PHONY: docs
+docs: ## build the manual as a site with search in .cache/docs/site; fails on a broken link
+	@hack/docs/build.py
 
 .PHONY: gen
 gen: ## regenerate the wire formats' Go code from api/

@@ -9,7 +9,7 @@ concurrency:
   group: ci-${{ github.ref }}
   cancel-in-progress: ${{ github.event_name == 'pull_request' }}
 jobs:
-  # The targets of .ci/run, in parallel.
+  # The targets of .ci/run and the manual, in parallel.
   test:
     name: ${{ matrix.name }}
     strategy:
@@ -18,7 +18,7 @@ jobs:
         include:
           - {name: short, targets: test scenarios-short}
           - {name: integration, targets: test-integration}
-          - {name: checks, targets: compat lint-new race-short}
+          - {name: checks, targets: compat lint-new docs race-short}
           - {name: kubernetes, targets: test-kube-short}
     env:
       RAPID_SEED: 1
