@@ -49,7 +49,7 @@ crds:
   adopt: false
 
 # Creates or joins a federation without the CLI. These values never change an existing membership.
-# See docs/tasks/clusters.md#declare-the-membership-in-helm-values.
+# See docs/tasks/membership.md#declare-the-membership-in-helm-values.
 federation:
   # The DNS name of the federation to create, such as `mesh.example.com`. With `joinTokenSecret` it creates none, and the token must match it.
   # @schema {pattern: "^([a-z0-9]([-a-z0-9]{0,61}[a-z0-9])?([.][a-z0-9]([-a-z0-9]{0,61}[a-z0-9])?)+)?$"}
