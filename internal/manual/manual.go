@@ -4,7 +4,7 @@
 // the fenced sh blocks, which readers see, and of the HTML comments that open with a line "<!-- test" and close with
 // a line "-->", which they do not. All run in order in one shell, which stops at the first command that fails.
 // preamble.bash defines and documents the functions that hidden blocks use: expect, expect_not, eventually, exits and
-// retry_until.
+// retry_until. A text block directly after an sh block is a sample of its output, and is compared with it.
 package manual
 
 import (
@@ -80,8 +80,13 @@ func Read(path string) (Page, error) {
 func extract(path string, lines []string) (script []string, commands string, err error) {
 	script = make([]string, len(lines))
 	var text strings.Builder
+	afterCommands := false // only empty lines have followed an sh block
 	for i := 0; i < len(lines); i++ {
 		opening := strings.TrimSpace(lines[i])
+		isSample := afterCommands && opening == "```text"
+		if opening != "" {
+			afterCommands = opening == "```sh"
+		}
 		var closing string
 		switch {
 		case opening == "<!-- test":
@@ -98,6 +103,8 @@ func extract(path string, lines []string) (script []string, commands string, err
 			if opening == "```sh" || opening == "<!-- test" {
 				script[i] = strings.TrimPrefix(lines[i], indent)
 				text.WriteString(script[i] + "\n")
+			} else if isSample {
+				script[i] = compareSample(lines[i])
 			}
 		}
 		if i == len(lines) {

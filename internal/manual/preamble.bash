@@ -1,6 +1,7 @@
 # Functions for the hidden blocks of a page. Patterns are extended regular expressions, matched line by line.
 # $output names the file with the standard output and error of the preceding visible block.
 # MANUAL_PATIENCE is the number of seconds after which a retry gives up.
+# With MANUAL_SAMPLES=strict, sample output that differs fails the page. Otherwise it is only reported.
 
 # expect PATTERN...: the output of the preceding visible block matches every pattern.
 expect() {
@@ -74,6 +75,13 @@ manual_run() {
   rm -f "$manual_dir/running" "$manual_dir/failure"
   cat "$output"
   manual_status=0 manual_retry=0 manual_patterns=()
+}
+
+# manual_sample PATTERN LINE compares a line of sample output with the output of the preceding visible block.
+manual_sample() {
+  grep -Eq -- "$1" "$output" && return
+  echo "$manual_page:${BASH_LINENO[0]}: the output lacks this sample line: $2"
+  [[ ${MANUAL_SAMPLES-} != strict ]]
 }
 
 manual_attempts() {

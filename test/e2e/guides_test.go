@@ -33,7 +33,7 @@ func TestGuides(t *testing.T) {
 		}
 		if page.RunsOn == manual.Demo {
 			ran++
-			t.Run(filepath.Base(path), func(t *testing.T) { runPage(t, page, root) })
+			t.Run(filepath.Base(path), func(t *testing.T) { runPage(t, page, root, "MANUAL_SAMPLES=strict") })
 		}
 		return nil
 	})
@@ -47,11 +47,11 @@ func TestGuides(t *testing.T) {
 	if err != nil || readme.RunsOn != manual.Demo {
 		t.Fatalf("README.md does not run on the demo: %v", err)
 	}
-	t.Run("README.md", func(t *testing.T) { runPage(t, readme, root) })
+	t.Run("README.md", func(t *testing.T) { runPage(t, readme, root, "MANUAL_SAMPLES=strict") })
 }
 
 // runPage runs a page against a demo of its own. With -v it logs the output, to copy into the page.
-func runPage(t *testing.T, page manual.Page, root string) {
+func runPage(t *testing.T, page manual.Page, root string, env ...string) {
 	if !strings.Contains(page.Commands, `"failed":0`) { // a page that counts failed requests needs the CPUs to itself
 		t.Parallel()
 	}
@@ -60,6 +60,7 @@ func runPage(t *testing.T, page manual.Page, root string) {
 	cmd.Dir = t.TempDir()
 	cmd.Env = append(os.Environ(), "ISTHMUS_DEMO_DIR="+dir, "ISTHMUS_SOURCE="+root,
 		"PATH="+filepath.Join(root, "bin")+string(filepath.ListSeparator)+os.Getenv("PATH"))
+	cmd.Env = append(cmd.Env, env...)
 	out, err := cmd.CombinedOutput()
 	if err != nil {
 		t.Errorf("%s: %v\n%s", page.Path, err, tail(string(out), 60))
