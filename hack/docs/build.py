@@ -98,6 +98,7 @@ def main():
         copy.parent.mkdir(parents=True, exist_ok=True)
         copy.write_bytes(convert(name, files).encode() if name in pages else (ROOT / name).read_bytes())
     shutil.copy(tools / "mermaid.min.js", WORK / "source")
+    shutil.copy(HERE / "site.css", WORK / "source")
     (WORK / "mkdocs.yml").write_text(config)
 
     zensical = [sys.executable, "-m", "zensical", "build", "--strict"]

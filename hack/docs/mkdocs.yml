@@ -2,6 +2,7 @@
 site_name: Isthmus
 docs_dir: source
 site_dir: site
+extra_css: [site.css]
 theme:
   font: false # the site loads nothing from other hosts
   features: [content.code.copy, navigation.footer, search.highlight]
