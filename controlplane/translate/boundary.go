@@ -3,6 +3,7 @@ package translate
 import (
 	"slices"
 
+	"isthmus.dev/isthmus/controlplane/internal/eligibility"
 	"isthmus.dev/isthmus/internal/boundary"
 	"isthmus.dev/isthmus/mesh"
 	"isthmus.dev/isthmus/rule"
@@ -101,11 +102,12 @@ func (e *Exporter) outside(l boundary.List) bool {
 }
 
 // inside returns the candidates that the boundaries allow.
-func inside(all []candidate, l boundary.List) []candidate {
-	if len(l) == 0 {
+func inside(all []candidate, verdicts []eligibility.Verdict) []candidate {
+	outside := func(c candidate) bool { return verdicts[c.exporter].Excluded == eligibility.Boundary }
+	if !slices.ContainsFunc(all, outside) {
 		return all
 	}
-	return slices.DeleteFunc(slices.Clone(all), func(c candidate) bool { return c.from.outside(l) })
+	return slices.DeleteFunc(slices.Clone(all), outside)
 }
 
 // podOutside reports whether a boundary excludes the pods that a cluster has of a headless import. Their clients choose the pod,

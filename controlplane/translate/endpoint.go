@@ -9,6 +9,7 @@ import (
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/reflect/protoreflect"
 
+	"isthmus.dev/isthmus/controlplane/internal/eligibility"
 	"isthmus.dev/isthmus/mesh"
 	"isthmus.dev/isthmus/mesh/traffic"
 	"isthmus.dev/isthmus/rule"
@@ -24,6 +25,7 @@ const clusterKey = "cluster"
 // candidate is one endpoint with the rank it has before priorities are numbered.
 type candidate struct {
 	from     *Exporter
+	exporter int // the index of from
 	rank     rank
 	locality mesh.Locality
 	cluster  mesh.ClusterName
@@ -52,7 +54,8 @@ func Endpoints(h *Host, p mesh.Port, subset string, rules rule.Effective, zones 
 	if r.hashed && h.spansClusters() {
 		h = h.withSlotPerPod()
 	}
-	all, parts := candidates(h, p, subset, rules), h.parts(rules, p, subset)
+	d := Destination{h, p, subset, rules}
+	all, parts := r.candidates(d), h.parts(rules, p, subset)
 	if r.hashed && h.spansClusters() {
 		h.sameRing(all)
 	}
@@ -67,7 +70,7 @@ func Endpoints(h *Host, p mesh.Port, subset string, rules rule.Effective, zones 
 	}
 	layouts := make([]layout, 0, len(zones))
 	for i, zone := range zones {
-		l := layout{ranked: r.ranked(inside(all, Destination{h, p, subset, rules}.Boundaries(zone)), zone)}
+		l := layout{ranked: r.ranked(inside(all, r.within(d, d.Boundaries(zone))), zone)}
 		l.keepsZone = zone != "" && r.lb.PrefersZone() && h.failsOver()
 		if same := slices.IndexFunc(layouts, l.same); same >= 0 {
 			out[i] = out[same]
@@ -138,12 +141,12 @@ func sameOrder(a, b []candidate) bool {
 }
 
 // candidates are the endpoints of one port and subset, not ranked yet.
-func candidates(h *Host, p mesh.Port, subset string, rules rule.Effective) []candidate {
-	part := selectorOf(rules, subset)
+func (r ranking) candidates(d Destination) []candidate {
+	h, p, part := d.Host, d.Port, selectorOf(d.Rules, d.Subset)
 	var all []candidate
 	for i := range h.Exporters {
 		e := &h.Exporters[i]
-		if !slices.Contains(e.Ports, p.Number) {
+		if r.verdicts[i].Excluded != eligibility.None || h.edge && e.Local != nil { // kube-proxy reaches the local pods
 			continue
 		}
 		of, port, first := h, p, len(all)
@@ -152,11 +155,11 @@ func candidates(h *Host, p mesh.Port, subset string, rules rule.Effective) []can
 		}
 		if e.Local != nil {
 			all = append(all, localEndpoints(of, e, port, part)...)
-		} else if e.Reachable && !e.Withdrawn && !h.staysLocal(rules, p, subset) {
+		} else {
 			all = append(all, slotEndpoints(of, e, port, part)...)
 		}
-		for k := first; k < len(all) && e.standIn != nil; k++ {
-			all[k].fallback = true
+		for k := first; k < len(all); k++ {
+			all[k].exporter, all[k].fallback = i, all[k].fallback || e.standIn != nil
 		}
 	}
 	return all

@@ -95,6 +95,8 @@ type Host struct {
 
 	// client is the path of the client's identity; see [Host.ForClient].
 	client string
+	// edge is set if the client is the edge proxy; see [Host.EdgeDestination].
+	edge bool
 	// variant follows the subset in the Envoy cluster name of a backend's variant. inherited are the boundaries that it adds.
 	variant   string
 	inherited boundary.List

@@ -76,7 +76,8 @@ func (h *Host) plainCluster(p mesh.Port, destination, name, stat string, rules r
 	if said.Ejection != nil {
 		ejection = said.Ejection
 	}
-	all, versions := candidates(h, p, destination, rules), applicationVersions(p, pool, atGateway(rules))
+	r := h.ranking(rules, p, destination)
+	all, versions := r.candidates(Destination{h, p, destination, rules}), applicationVersions(p, pool, atGateway(rules))
 	// A pattern has no subsets; and without what a rule has callers show, nobody is reached.
 	closed := h.Dynamic() && len(all) == 0 || said.TLS != nil && said.TLS.Credential != "" && h.shown(said.TLS) == nil
 	closed = closed || said.TLS != nil && said.TLS.Unusable
@@ -102,7 +103,7 @@ func (h *Host) plainCluster(p mesh.Port, destination, name, stat string, rules r
 		case h.Dynamic():
 			l.fragment(dynamicCluster())
 		case resolution != mesh.Static:
-			all = h.ranking(rules, p, subset).ranked(all, "")
+			all = r.ranked(all, "")
 			l.fragment(byName(resolution, len(all)))
 			l.fragment(rule.Encode(&clusterv3.Cluster{LoadAssignment: assignment(name, all)}))
 		}

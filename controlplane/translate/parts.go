@@ -1,7 +1,6 @@
 package translate
 
 import (
-	"cmp"
 	"slices"
 
 	"isthmus.dev/isthmus/mesh"
@@ -42,26 +41,16 @@ func (h *Host) parts(rules rule.Effective, p mesh.Port, destination string) []pa
 	if r.lb.Mixes() || !h.policiesDiffer(rules, p, subset) && (!p.Protocol.IsHTTP() || !h.Bare()) {
 		return nil
 	}
-	selected := selectorOf(rules, destination)
-	rankOf := func(e *Exporter) rank {
-		out := r.rankOf(e, "", "")
-		out.fallback = selected.onlyFallback(e)
-		return out
-	}
-	exporters := h.exporters()
-	slices.SortFunc(exporters, func(a, b *Exporter) int {
-		return cmp.Or(rankOf(a).compare(rankOf(b)), cmp.Compare(a.Cluster, b.Cluster))
-	})
 	var out []part
-	for i, e := range exporters {
-		if i == 0 || rankOf(e) != rankOf(exporters[i-1]) {
-			out = append(out, part{name: e.Cluster})
+	for _, tier := range r.tiers(selectorOf(rules, destination)) {
+		one := part{name: h.Exporters[tier[0]].Cluster}
+		for _, i := range tier {
+			one.exporters = append(one.exporters, &h.Exporters[i])
 		}
-		last := &out[len(out)-1]
-		last.exporters = append(last.exporters, e)
+		out = append(out, one)
 	}
 	for _, c := range h.servers() {
-		if !slices.ContainsFunc(exporters, func(e *Exporter) bool { return e.Cluster == c }) {
+		if h.exporter(c) == nil {
 			out = append(out, part{name: c})
 		}
 	}

@@ -5,6 +5,7 @@ import (
 	"math"
 	"slices"
 
+	"isthmus.dev/isthmus/controlplane/internal/eligibility"
 	"isthmus.dev/isthmus/internal/spill"
 	"isthmus.dev/isthmus/mesh"
 	"isthmus.dev/isthmus/rule"
@@ -38,20 +39,21 @@ const (
 // unmeasured is the band of a cluster whose round trip is not known.
 const unmeasured = math.MaxUint8 + 1
 
-func (r rank) compare(o rank) int {
-	return cmp.Or(falseFirst(r.lost, o.lost), falseFirst(r.denies, o.denies), falseFirst(r.drained, o.drained),
-		falseFirst(r.fallback, o.fallback), cmp.Compare(r.distance, o.distance), cmp.Compare(r.band, o.band), falseFirst(r.spare, o.spare))
+// key is lower for a preferred rank.
+func (r rank) key() int {
+	return bit(r.lost)<<30 | bit(r.denies)<<29 | bit(r.drained)<<28 | bit(r.fallback)<<27 | r.distance<<10 | r.band<<1 | bit(r.spare)
 }
 
-func falseFirst(a, b bool) int {
-	switch {
-	case a == b:
-		return 0
-	case a:
+func (r rank) compare(o rank) int { return cmp.Compare(r.key(), o.key()) }
+
+func bit(b bool) int {
+	if b {
 		return 1
 	}
-	return -1
+	return 0
 }
+
+func falseFirst(a, b bool) int { return bit(a) - bit(b) }
 
 func (r rank) lastResort() bool { return r.lost || r.denies || r.drained }
 
@@ -63,8 +65,8 @@ type ranking struct {
 	hashed bool
 	// spill has only the settings that apply to this port.
 	spill spill.Settings
-	// denies are the clusters for which the field of rank is set.
-	denies []mesh.ClusterName
+	// verdicts has one for each of the host's exporters. They ignore boundaries, which can depend on the client's zone.
+	verdicts []eligibility.Verdict
 }
 
 // ranking returns the ranking of a port that requests use, and a destination.
@@ -87,15 +89,38 @@ func (h *Host) ranking(rules rule.Effective, p mesh.Port, destination string) ra
 		spread.SpreadZones = true
 		r.lb = &spread
 	}
-	if slices.ContainsFunc(h.Exporters, func(e Exporter) bool { return e.Drained }) {
-		r.denies = r.denying(selectorOf(rules, destination))
-	}
+	r.verdicts = r.judge(Destination{h, p, destination, rules}, nil)
 	return r
 }
 
-// rankOf ranks an endpoint of e in zone, for a client in zone from.
-func (r ranking) rankOf(e *Exporter, zone, from string) rank {
-	out := rank{lost: e.Lost, denies: slices.Contains(r.denies, e.Cluster), drained: e.Drained}
+// rankOf ranks an endpoint in zone, for a client in zone from. exporter is an index of the host's exporters.
+func (r ranking) rankOf(exporter int, zone, from string) rank {
+	out, v := r.distanceOf(&r.host.Exporters[exporter], zone, from), &r.verdicts[exporter]
+	out.lost, out.denies, out.drained = v.Lost, v.MayDeny, v.Drained
+	return out
+}
+
+// tiers groups the indexes of the host's exporters by rank, and sorts each group by name.
+func (r ranking) tiers(selected selector) (out [][]int) {
+	all := r.host.Exporters
+	indexes, keys := make([]int, len(all)), make([]int, len(all))
+	for i := range all {
+		at := r.rankOf(i, "", "")
+		at.fallback = selected.onlyFallback(&all[i])
+		indexes[i], keys[i] = i, at.key()
+	}
+	slices.SortFunc(indexes, func(a, b int) int { return cmp.Or(keys[a]-keys[b], cmp.Compare(all[a].Cluster, all[b].Cluster)) })
+	for n, i := range indexes {
+		if n == 0 || keys[i] != keys[indexes[n-1]] {
+			out = append(out, nil)
+		}
+		out[len(out)-1] = append(out[len(out)-1], i)
+	}
+	return out
+}
+
+// distanceOf returns the fields of a rank that depend only on locations.
+func (r ranking) distanceOf(e *Exporter, zone, from string) (out rank) {
 	switch self, lb := &r.host.Self, r.lb; {
 	case lb != nil && lb.Disabled:
 	case lb != nil && len(lb.Priority) > 0:
@@ -123,7 +148,7 @@ func (r ranking) ranked(all []candidate, zone string) []candidate {
 	out := slices.Clone(all)
 	for i := range out {
 		c := &out[i]
-		c.rank = r.rankOf(c.from, c.locality.Zone, zone)
+		c.rank = r.rankOf(c.exporter, c.locality.Zone, zone)
 		c.rank.fallback = c.fallback
 	}
 	if to := r.lb.Shares(mesh.Locality{Region: r.host.Self.Region, Zone: zone}); to != nil {

@@ -83,7 +83,7 @@ func (h *Host) nearestIsAlone(p mesh.Port, rules rule.Effective) bool {
 	if len(all) < 2 || r.lb != nil && len(r.lb.Distribute) > 0 {
 		return false
 	}
-	byRank := func(a, b *Exporter) int { return r.rankOf(a, "", "").compare(r.rankOf(b, "", "")) }
+	byRank := func(a, b *Exporter) int { return r.distanceOf(a, "", "").compare(r.distanceOf(b, "", "")) }
 	slices.SortFunc(all, byRank)
 	mayDeny := func(e *Exporter) bool { return e.policies != nil && byRank(e, all[1]) == 0 }
 	return podslot.Ready(all[0].Backends, all[0].Remote) == 1 && byRank(all[0], all[1]) < 0 && !slices.ContainsFunc(all, mayDeny)

@@ -81,27 +81,6 @@ func (h *Host) mayMove() bool {
 	})
 }
 
-// denying returns the clusters that a drain would promote, but that may deny what the drained cluster allows.
-func (r ranking) denying(selected selector) (out []mesh.ClusterName) {
-	undrained := func(e *Exporter) rank {
-		at := r.rankOf(e, "", "")
-		at.drained, at.fallback = false, selected.onlyFallback(e)
-		return at
-	}
-	all := r.host.exporters()
-	for _, from := range all {
-		if !from.Drained {
-			continue
-		}
-		for _, to := range all {
-			if (r.lb.Mixes() || undrained(from).compare(undrained(to)) <= 0) && r.host.Denies(from, to) != "" {
-				out = append(out, to.Cluster)
-			}
-		}
-	}
-	return out
-}
-
 // allowing returns the part of a priority that allows what home allows. It moves that part to the front, and shares its memory.
 func (r ranking) allowing(next, home []candidate) []candidate {
 	denied, allowed := map[*Exporter]bool{}, 0
