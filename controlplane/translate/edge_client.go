@@ -15,22 +15,30 @@ import (
 	"isthmus.dev/isthmus/xds"
 )
 
+// EdgeDestination returns a port of the host as clients without a sidecar use it. Of all rules, only boundaries apply to them.
+// It includes this cluster's export, because a drain compares the other exporters' policies with those here.
+func (h *Host) EdgeDestination(port uint32) Destination {
+	edge := h.ForClient(edgeproxy.Client())
+	edge.Host = rule.Host{Name: h.Name, Service: h.Service, Localities: h.Localities, Affinity: h.Affinity}
+	edge.edge, edge.inherited = true, h.EdgeBoundaries(port)
+	return Destination{Host: edge, Port: mesh.Port{Number: port, Protocol: mesh.TCP}, Rules: edge.For("")}
+}
+
 // EdgeImport returns the resources by which the edge proxy carries the connections of clients without a sidecar to the other
 // clusters that export a host. It proxies bytes on every port: an HTTP listener would cost several times the memory, and
 // kube-proxy's clients expect no HTTP processing.
 func EdgeImport(h *Host, ports mesh.EdgePorts) Resources {
-	remote := *h.ForClient(edgeproxy.Client())
-	remote.Host = rule.Host{Name: h.Name, Service: h.Service, Localities: h.Localities, Affinity: h.Affinity}
-	remote.Exporters = slices.DeleteFunc(slices.Clone(h.Exporters), func(e Exporter) bool { return e.Remote == nil || !e.Remote.AcceptsEdge() })
-	servers := slices.DeleteFunc(remote.servers(), func(c mesh.ClusterName) bool { return c == h.Self.Cluster })
-	out, rules := Resources{}, remote.For("")
+	peers := slices.DeleteFunc(slices.Clone(h.Exporters), func(e Exporter) bool { return e.Remote == nil || !e.Remote.AcceptsEdge() })
+	out := Resources{}
 	for _, p := range h.Ports {
 		at := ports[p.Number]
-		if at == 0 || len(remote.Exporters) == 0 {
+		if at == 0 || len(peers) == 0 {
 			continue
 		}
-		remote.inherited = h.EdgeBoundaries(p.Number)
-		opaque := mesh.Port{Number: p.Number, Protocol: mesh.TCP}
+		d := h.EdgeDestination(p.Number)
+		remote, opaque, rules := *d.Host, d.Port, d.Rules
+		remote.Exporters = peers // the others need no TLS context
+		servers := slices.DeleteFunc(remote.servers(), func(c mesh.ClusterName) bool { return c == h.Self.Cluster })
 		to := itself(&remote, opaque, rules)
 		name, stat := to[0].Cluster, mesh.StatName(p.Number, "", h.Name)
 		out[xds.ClusterType] = append(out[xds.ClusterType], link(name, (*clusterv3.Cluster)(nil), func(l *linker) {
@@ -42,7 +50,7 @@ func EdgeImport(h *Host, ports mesh.EdgePorts) Resources {
 			l.balance(to[0].Said, false)
 			remote.writeTLS(l, opaque, servers, false, opaqueOffer(p))
 		}))
-		out[xds.EndpointType] = append(out[xds.EndpointType], Endpoints(&remote, opaque, "", rules, []string{""})[0]...)
+		out[xds.EndpointType] = append(out[xds.EndpointType], d.Endpoints("")[0]...)
 		listener := fmt.Sprint("edge_", at)
 		out.add(xds.ListenerType, listener, &listenerv3.Listener{
 			Name: listener, StatPrefix: mesh.OutboundListeners, Address: socketAddress("0.0.0.0", at),

@@ -23,24 +23,20 @@ type edgeRoute struct {
 	ports   []discoveryv1.EndpointPort
 }
 
-// edgePort returns the edge port by which an exporter serves a port of an import, or 0.
-func edgePort(snapshot *world.Snapshot, i *mesh.Import, e *mesh.Exporter, p mesh.DeclaredPort) uint32 {
+// edgePort returns the edge port for a port of an import, or 0.
+func edgePort(snapshot *world.Snapshot, i *mesh.Import, p mesh.DeclaredPort) uint32 {
 	ports := snapshot.EdgePorts.At(i.Service)
-	if ports == nil || i.Resolution.Headless || e.Remote == nil || e.Withdrawn || !e.Remote.AcceptsEdge() {
-		return 0
-	}
-	serves := func(k mesh.Slot) bool { return k.Healthy > 0 && !slices.Contains(k.Down, p.Number) }
-	if p.Transport != mesh.TransportTCP || !slices.Contains(e.Ports, p.Number) || !slices.ContainsFunc(e.Remote.Slots, serves) {
+	if ports == nil || i.Resolution.Headless || p.Transport != mesh.TransportTCP {
 		return 0
 	}
 	return (*ports)[p.Number]
 }
 
-func edgeRouteOf(snapshot *world.Snapshot, i *mesh.Import) *edgeRoute {
+func edgeRouteOf(snapshot *world.Snapshot, i *mesh.Import, all verdicts) *edgeRoute {
 	route, traits := &edgeRoute{}, &i.Resolution.Traits
 	for k := range i.Exporters {
 		for _, p := range traits.Ports {
-			if at := edgePort(snapshot, i, &i.Exporters[k], p); at != 0 {
+			if at, v := edgePort(snapshot, i, p), all[p.Number]; at != 0 && v != nil && i.Exporters[k].Remote != nil && v[k].Usable() {
 				port := discoveryv1.EndpointPort{Name: new(portName(traits, p)), Protocol: new(corev1.ProtocolTCP), Port: new(int32(at))}
 				route.add(i.Exporters[k].Cluster, port)
 			}
@@ -101,7 +97,7 @@ func retainRemote(snapshot *world.Snapshot, owner *mcsv1.ServiceImport, live []*
 	}
 	i := snapshot.Imports.At(name)
 	if i != nil && !headless {
-		known := edgeRouteOf(snapshot, withinBoundaries(snapshot, i))
+		known := edgeRouteOf(snapshot, i, verdictsOf(snapshot, i))
 		route.add(known.cluster, known.ports...)
 	}
 	local := slices.DeleteFunc(slicesOf(snapshot, i), func(s slice) bool { return s.cluster != self })

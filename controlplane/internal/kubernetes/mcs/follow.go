@@ -77,7 +77,8 @@ func (c *Controller) changes(old, s *world.Snapshot, unsettled, due nameSet) {
 			due[name] = true
 		}
 	} else if old.Identity != s.Identity || old.Remote.Len() != s.Remote.Len() {
-		maps.Copy(due, unsettled) // other members affect the rest only through their imports
+		maps.Copy(due, unsettled) // other members affect the rest only through their imports and gateways
+		addReachabilityChanges(old.Identity, s, due)
 	}
 	for name := range pmap.Diff(old.Imports, s.Imports) {
 		due[name] = true
@@ -106,6 +107,21 @@ func (c *Controller) changes(old, s *world.Snapshot, unsettled, due nameSet) {
 	}
 	for name := range pmap.Diff(old.Findings, s.Findings) {
 		exported(mesh.ServiceName{Namespace: name.Namespace, Name: name.Name})
+	}
+}
+
+// addReachabilityChanges adds the exports of each member that got its first gateway address or lost its last.
+func addReachabilityChanges(old *mesh.Trust, s *world.Snapshot, due nameSet) {
+	if old == s.Identity {
+		return
+	}
+	for _, m := range s.Identity.Members {
+		was, ok := old.Member(m.Name)
+		if c := s.Remote.At(m.Name); ok && c != nil && (len(was.Gateways) == 0) != (len(m.Gateways) == 0) {
+			for name := range c.Services {
+				due[name] = true
+			}
+		}
 	}
 }
 

@@ -91,12 +91,12 @@ func slicesOf(snapshot *world.Snapshot, i *mesh.Import) (out []slice) {
 	if i == nil {
 		return nil
 	}
-	i = withinBoundaries(snapshot, i)
+	all := verdictsOf(snapshot, i)
 	for k := range i.Exporters {
 		e := &i.Exporters[k]
 		s := &slicer{of: i, cluster: e.Cluster, last: map[string]int{}}
 		switch {
-		case e.Withdrawn:
+		case e.Withdrawn || all.outside(k):
 		case e.Local != nil:
 			s.addLocal(e.Local, exportedEndpoints(snapshot, e.Local), drainedPorts(snapshot, i))
 		case i.Resolution.Headless:
@@ -104,7 +104,7 @@ func slicesOf(snapshot *world.Snapshot, i *mesh.Import) (out []slice) {
 		}
 		out = append(out, s.slices...)
 	}
-	out = append(out, edgeRouteOf(snapshot, i).slices(i.Service, snapshot.Edges, out)...)
+	out = append(out, edgeRouteOf(snapshot, i, all).slices(i.Service, snapshot.Edges, out)...)
 	for _, e := range i.Exporters {
 		if !slices.ContainsFunc(out, func(s slice) bool { return s.cluster == e.Cluster }) {
 			s := &slicer{of: i, cluster: e.Cluster}
@@ -113,27 +113,6 @@ func slicesOf(snapshot *world.Snapshot, i *mesh.Import) (out []slice) {
 		}
 	}
 	return out
-}
-
-// drainedPorts returns the ports at which this cluster is drained and an edge proxy can carry connections to a better exporter.
-// At those, the local endpoints are the standby.
-func drainedPorts(snapshot *world.Snapshot, i *mesh.Import) (out []mesh.DeclaredPort) {
-	if !snapshot.Drained || len(snapshot.Edges) == 0 {
-		return nil
-	}
-	for _, p := range i.Resolution.Ports {
-		if slices.ContainsFunc(i.Exporters, func(e mesh.Exporter) bool {
-			return preferred(&e) && edgePort(snapshot, i, &e, p) != 0 && !deniesEdge(snapshot, i.Service, &e)
-		}) {
-			out = append(out, p)
-		}
-	}
-	return out
-}
-
-// preferred reports whether another cluster has healthy pods and ranks before a drained one.
-func preferred(e *mesh.Exporter) bool {
-	return e.Remote != nil && !e.Drained && !e.Lost && slices.ContainsFunc(e.Remote.Slots, func(k mesh.Slot) bool { return k.Healthy > 0 })
 }
 
 // exportedEndpoints returns a Service's endpoints without those whose address has another owner. Otherwise a user who
