@@ -3,6 +3,7 @@ package explain
 import (
 	"fmt"
 
+	"isthmus.dev/isthmus/controlplane/internal/eligibility"
 	"isthmus.dev/isthmus/controlplane/translate"
 	"isthmus.dev/isthmus/controlplane/translate/build"
 	"isthmus.dev/isthmus/mesh"
@@ -40,15 +41,15 @@ func (q *question) restrictions(t target) (out []string) {
 	if !ok {
 		return nil
 	}
-	h, limits := d.Host, d.Boundaries(q.caller.Zone)
+	h := d.Host
 	own, _ := q.backend(h.Name)
-	for i := range h.Exporters {
+	for i, v := range d.Verdicts(q.caller.Zone) {
 		e := &h.Exporters[i]
-		if by := limits.Excludes(string(e.Cluster), e.Region); by != "" {
-			out = append(out, fmt.Sprintf("cluster %s is outside the boundary (%s)", e.Cluster, by))
+		if v.Excluded == eligibility.Boundary {
+			out = append(out, fmt.Sprintf("cluster %s is outside the boundary (%s)", e.Cluster, v.By))
 			continue
 		}
-		if e.Drained {
+		if v.Drained {
 			out = append(out, fmt.Sprintf("cluster %s is drained", e.Cluster))
 		}
 		if own != nil && i >= len(own.Exporters) {
@@ -63,4 +64,20 @@ func (q *question) restrictions(t target) (out []string) {
 		}
 	}
 	return out
+}
+
+// exclusion explains why no endpoint of an exporter is used, or returns "". Boundaries are among the restrictions.
+func exclusion(v eligibility.Verdict, port uint32) string {
+	switch v.Excluded {
+	case eligibility.NoGateway:
+		return fmt.Sprintf("cluster %s has no east-west gateway", v.Cluster)
+	case eligibility.Withdrawn:
+		return fmt.Sprintf("cluster %s is unreachable, and MeshSettings withdraws its endpoints", v.Cluster)
+	case eligibility.PortNotServed:
+		return fmt.Sprintf("cluster %s does not serve port %d with this protocol", v.Cluster, port)
+	case eligibility.NeedsMTLS:
+		return fmt.Sprintf("a DestinationRule turns off the mTLS that the gateway of cluster %s requires", v.Cluster)
+	default:
+		return ""
+	}
 }

@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"isthmus.dev/isthmus/controlplane/translate"
+	"isthmus.dev/isthmus/controlplane/translate/build"
 	"isthmus.dev/isthmus/mesh"
 )
 
@@ -203,27 +204,19 @@ func (q *question) left(host mesh.Host, port uint32) []leftOut {
 		return nil
 	}
 	imported := q.Snapshot.Imports.At(name)
-	if imported == nil {
+	h, rules := q.withRules(build.Host(q.Snapshot, host))
+	if imported == nil || h == nil {
 		return nil
 	}
 	out := q.notExporters(name, imported)
-	if service := q.Snapshot.Services.At(name); service != nil && !clusterSet && imported.Exporter(q.Snapshot.Identity.Self) == nil {
-		out = append(out, q.localLeft(service, port)...)
-	}
-	for i := range imported.Exporters {
-		e := &imported.Exporters[i]
+	d := translate.Destination{Host: h, Port: mesh.Port{Number: port}, Rules: rules}
+	for i, v := range d.Verdicts(q.caller.Zone) {
+		e := &h.Exporters[i]
 		if e.Local != nil {
 			out = append(out, q.localLeft(e.Local, port)...)
 			continue
 		}
-		reason := ""
-		if m, ok := q.Snapshot.Identity.Member(e.Cluster); !ok || len(m.Gateways) == 0 {
-			reason = fmt.Sprintf("cluster %s has no east-west gateway", e.Cluster)
-		} else if e.Withdrawn {
-			reason = fmt.Sprintf("cluster %s is unreachable, and MeshSettings withdraws its endpoints", e.Cluster)
-		} else if !slices.Contains(e.Ports, port) {
-			reason = fmt.Sprintf("cluster %s does not serve port %d with this protocol", e.Cluster, port)
-		}
+		reason := exclusion(v, port)
 		for _, slot := range e.Remote.Slots {
 			why := reason
 			switch {

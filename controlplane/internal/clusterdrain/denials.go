@@ -7,6 +7,7 @@ import (
 	"slices"
 	"time"
 
+	"isthmus.dev/isthmus/controlplane/internal/eligibility"
 	"isthmus.dev/isthmus/controlplane/internal/topology"
 	"isthmus.dev/isthmus/controlplane/translate"
 	"isthmus.dev/isthmus/controlplane/translate/build"
@@ -43,34 +44,22 @@ func obstacle(s *world.Snapshot, host mesh.Host, cluster mesh.ClusterName, clien
 	for _, w := range clients {
 		view, labels := s.Scopes.View(w.Name.Namespace, w.Labels), topology.Of(s.Identity, w)
 		d := translate.Destination{Host: h.ForClient(w), Rules: h.ForWorkload(view, labels)}
-		reason, detail = obstacleFor(s, d, cluster, w)
-		if reason != "" {
-			break
+		for _, d.Port = range h.Ports {
+			all := d.Verdicts(w.Zone)
+			if !serves(all, cluster) || slices.ContainsFunc(all, eligibility.Verdict.Preferred) {
+				continue
+			}
+			all = slices.DeleteFunc(all, func(v eligibility.Verdict) bool { return !isAlternative(v) })
+			if i := slices.IndexFunc(all, eligibility.Verdict.Usable); i >= 0 {
+				return denied, fmt.Sprintf("%s in cluster %s; allow the clients there by their principals, %s/ns/NAMESPACE/sa/ACCOUNT",
+					all[i].By, all[i].Cluster, s.Principals().Domain)
+			}
+			if len(all) > 0 {
+				return bounded, all[0].By
+			}
 		}
 	}
-	return reason, detail
-}
-
-func obstacleFor(s *world.Snapshot, d translate.Destination, cluster mesh.ClusterName, w *mesh.Workload) (reason, detail string) {
-	all, limits := d.Host.Exporters, d.Boundaries(w.Zone)
-	from := slices.IndexFunc(all, func(e translate.Exporter) bool { return e.Cluster == cluster })
-	for i := range all {
-		to := &all[i]
-		if from < 0 || i == from || !serves(s, to.Exporter) {
-			continue
-		}
-		switch by, policy := limits.Excludes(string(to.Cluster), to.Region), d.Host.Denies(&all[from], to); {
-		case by == "" && policy == "":
-			return "", ""
-		case by == "":
-			reason = denied
-			detail = fmt.Sprintf("%s in cluster %s; allow the clients there by their principals, %s/ns/NAMESPACE/sa/ACCOUNT",
-				policy, to.Cluster, s.Principals().Domain)
-		case reason == "":
-			reason, detail = bounded, by
-		}
-	}
-	return reason, detail
+	return "", ""
 }
 
 // client identifies the calls of one workload to one service.

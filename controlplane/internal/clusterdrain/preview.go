@@ -6,6 +6,9 @@ import (
 	"slices"
 
 	"isthmus.dev/isthmus/controlplane/explain"
+	"isthmus.dev/isthmus/controlplane/internal/eligibility"
+	"isthmus.dev/isthmus/controlplane/translate"
+	"isthmus.dev/isthmus/controlplane/translate/build"
 	"isthmus.dev/isthmus/controlplane/world"
 	"isthmus.dev/isthmus/internal/rpc/drainsync"
 	"isthmus.dev/isthmus/mesh"
@@ -73,10 +76,8 @@ func (p Previewer) outcomes(cluster mesh.ClusterName) (map[mesh.Host]outcome, er
 // whyStays names the reason for which a drained cluster gets traffic for a host. partly is set if others get some too.
 func whyStays(s *world.Snapshot, host mesh.Host, cluster mesh.ClusterName, partly bool) string {
 	name, clusterSet, _ := mesh.ParseHost(host)
-	imported := s.Imports.At(name)
-	other := func(e mesh.Exporter) bool { return e.Cluster != cluster && serves(s, e) }
 	switch {
-	case imported == nil || !slices.ContainsFunc(imported.Exporters, other):
+	case !hasAlternative(build.Host(s, name.ClusterSetHost()), cluster):
 		return noOtherExporter
 	case !clusterSet && !partly && cluster == s.Identity.Self: // a local name that reaches another cluster is global
 		return notGlobal
@@ -84,17 +85,25 @@ func whyStays(s *world.Snapshot, host mesh.Host, cluster mesh.ClusterName, partl
 	return pinned
 }
 
-// serves reports whether an exporter has a healthy endpoint and ranks before a drained one.
-func serves(s *world.Snapshot, e mesh.Exporter) bool {
-	switch {
-	case e.Drained || e.Lost:
-		return false
-	case e.Remote != nil:
-		return slices.ContainsFunc(e.Remote.Slots, func(k mesh.Slot) bool { return k.Healthy > 0 })
+// hasAlternative reports whether other clusters could serve a host, at each port that a drained one serves. h may be nil.
+func hasAlternative(h *translate.Host, drained mesh.ClusterName) (found bool) {
+	for i := 0; h != nil && i < len(h.Ports); i++ {
+		switch all := (translate.Destination{Host: h, Port: h.Ports[i]}).Verdicts(""); {
+		case slices.ContainsFunc(all, isAlternative):
+			found = true
+		case serves(all, drained):
+			return false
+		}
 	}
-	backends := s.Backends.At(e.Local.Name)
-	return backends != nil && slices.ContainsFunc(backends.Instances, func(w *mesh.Workload) bool { return w.Answers(e.Local) })
+	return found
 }
+
+func serves(all []eligibility.Verdict, cluster mesh.ClusterName) bool {
+	return slices.ContainsFunc(all, func(v eligibility.Verdict) bool { return v.Cluster == cluster && v.Ready > 0 })
+}
+
+// isAlternative reports whether an exporter is preferred, or would be but for a boundary or a policy.
+func isAlternative(v eligibility.Verdict) bool { return v.Ready > 0 && !v.Lost && !v.Drained }
 
 // For responds to another member that wants to know what its drain does to this cluster's traffic.
 func (p Previewer) For(member mesh.ClusterName) (*drainsync.PreviewDrainResponse, error) {

@@ -10,6 +10,8 @@ import (
 	"sync/atomic"
 	"time"
 
+	"isthmus.dev/isthmus/controlplane/internal/eligibility"
+	"isthmus.dev/isthmus/controlplane/translate"
 	"isthmus.dev/isthmus/controlplane/translate/build"
 	"isthmus.dev/isthmus/controlplane/world"
 	"isthmus.dev/isthmus/internal/backoff"
@@ -241,22 +243,20 @@ func Unconfirmed(s *world.Snapshot, host mesh.Host) bool {
 	return unconfirmed(host) || slices.ContainsFunc(slices.Collect(maps.Keys(targetsOf(s, host))), unconfirmed)
 }
 
-func awaitsExporter(s *world.Snapshot, i *mesh.Import) (idle bool) {
-	for _, e := range i.Exporters {
-		ready := false
-		switch c := s.Remote.At(e.Cluster); {
-		case e.Local != nil:
-			b := s.Backends.At(i.Service)
-			ready = b != nil && slices.ContainsFunc(b.Instances, func(w *mesh.Workload) bool { return w.Ready })
-		case c == nil || c.Lost:
-		case c.Reachable:
-			ready = slices.ContainsFunc(e.Remote.Slots, func(k mesh.Slot) bool { return k.Healthy > 0 })
-		default:
-			idle = true
-		}
-		if ready && !e.Drained {
-			return false
-		}
+func awaitsExporter(s *world.Snapshot, i *mesh.Import) bool {
+	idle := func(e mesh.Exporter) bool {
+		c := s.Remote.At(e.Cluster)
+		return e.Local == nil && c != nil && !c.Lost && !c.Reachable
 	}
-	return idle
+	if !slices.ContainsFunc(i.Exporters, idle) {
+		return false
+	}
+	confirmed := func(v eligibility.Verdict) bool {
+		c := s.Remote.At(v.Cluster)
+		return v.Preferred() && (v.Cluster == s.Identity.Self || c != nil && c.Reachable && !c.Lost)
+	}
+	h := build.Host(s, i.Service.ClusterSetHost())
+	return !slices.ContainsFunc(h.Ports, func(p mesh.Port) bool {
+		return slices.ContainsFunc(translate.Destination{Host: h, Port: p, Rules: h.For("")}.Verdicts(""), confirmed)
+	})
 }
