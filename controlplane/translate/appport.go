@@ -212,7 +212,7 @@ func appRoute(name string, match *routev3.RouteMatch, cluster string) *routev3.R
 			// The application can close an idle connection just as a request is assigned to it.
 			RetryPolicy: &routev3.RetryPolicy{RetryOn: "reset-before-request", NumRetries: u32(1)},
 		}},
-		ResponseHeadersToRemove: []string{resilience.UnreachedHeader, resilience.CutHeader},
+		ResponseHeadersToRemove: []string{resilience.UnreachedHeader, resilience.CutHeader, deniedHeader},
 	}
 }
 

@@ -27,8 +27,7 @@ type Resolved struct {
 	Replaced string
 	// detected is set if the target's port declares no protocol.
 	detected bool
-	// alone is [Host.nearestIsAlone].
-	alone bool
+	retry    retryTarget
 	// variant is set if Cluster is not one of Host.
 	variant *Destination
 }
@@ -135,7 +134,7 @@ func resolveAt(h *Host, p mesh.Port, t *rule.Target, to *Host, of rule.Effective
 	} else if _, ok := of.Subset(t.Subset); !ok {
 		r.lacks(MissingSubset, "service %s has no subset %q", to.Name, t.Subset)
 	} else {
-		r.Said, r.alone = said, t.Subset == "" && to.nearestIsAlone(q, of)
+		r.Said, r.retry = said, Destination{to, q, t.Subset, of}.retryTarget()
 	}
 	return r
 }
@@ -144,6 +143,6 @@ func resolveAt(h *Host, p mesh.Port, t *rule.Target, to *Host, of rule.Effective
 func itself(h *Host, p mesh.Port, rules rule.Effective) []Resolved {
 	return []Resolved{{
 		Cluster: ClusterName(p.Number, "", h.Name), Host: h, detected: p.Detect, Said: rules.Settings(p.Number, "", h.Self.Cluster),
-		alone: h.nearestIsAlone(p, rules),
+		retry: Destination{h, p, "", rules}.retryTarget(),
 	}}
 }

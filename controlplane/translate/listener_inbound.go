@@ -218,6 +218,7 @@ func serveSidecars(m *hcmv3.HttpConnectionManager, settings rule.Protocols, call
 		marked(flagged("UF"), resilience.UnreachedHeader), // could not connect
 		marked(flagged("UC"), resilience.CutHeader),       // the connection ended under the request
 		marked(refused(), resilience.UnreachedHeader),     // the caller does not know yet what is exported to it: others may serve it
+		deniedRetry,
 	}}
 }
 

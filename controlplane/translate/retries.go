@@ -10,7 +10,6 @@ import (
 	typev3 "github.com/envoyproxy/go-control-plane/envoy/type/v3"
 	"google.golang.org/protobuf/types/known/structpb"
 
-	"isthmus.dev/isthmus/controlplane/internal/podslot"
 	"isthmus.dev/isthmus/mesh"
 	"isthmus.dev/isthmus/rule"
 	"isthmus.dev/isthmus/rule/resilience"
@@ -27,14 +26,18 @@ var repeatOnce = rule.Encode(resilience.BudgetContext(&resilience.Retries{Attemp
 
 // cutRetry gives [resilience.CutHeader] a value that only routes with their own retries act on, if the request was already a retry.
 func cutRetry() *hcmv3.ResponseMapper {
-	retry := &accesslogv3.HeaderFilter{Header: &routev3.HeaderMatcher{
-		Name:                 envoyHeaders + "attempt-count",
-		HeaderMatchSpecifier: &routev3.HeaderMatcher_RangeMatch{RangeMatch: &typev3.Int64Range{Start: 2, End: math.MaxInt32}},
-	}}
-	filter := &accesslogv3.AccessLogFilter{FilterSpecifier: &accesslogv3.AccessLogFilter_HeaderFilter{HeaderFilter: retry}}
-	m := marked(both(flagged("UC"), filter), resilience.CutHeader)
+	m := marked(both(flagged("UC"), retryUpTo(math.MaxInt32-1)), resilience.CutHeader)
 	m.HeadersToAdd[0].Header.Value = "retry"
 	return m
+}
+
+// retryUpTo matches the attempts of a request from the second to last.
+func retryUpTo(last int64) *accesslogv3.AccessLogFilter {
+	retry := &accesslogv3.HeaderFilter{Header: &routev3.HeaderMatcher{
+		Name:                 envoyHeaders + "attempt-count",
+		HeaderMatchSpecifier: &routev3.HeaderMatcher_RangeMatch{RangeMatch: &typev3.Int64Range{Start: 2, End: last + 1}},
+	}}
+	return &accesslogv3.AccessLogFilter{FilterSpecifier: &accesslogv3.AccessLogFilter_HeaderFilter{HeaderFilter: retry}}
 }
 
 // budgetContext returns the context of the budget filter for safe or for other methods, or nil if the route needs no filter.
@@ -70,38 +73,13 @@ func (r *Linked) externalRetries() uint32 {
 	return min(retries, compiled.GetRetryPolicy().GetNumRetries().GetValue())
 }
 
-// nearestIsAlone reports whether the nearest clusters have a single endpoint, and the next ones can take its requests.
-// Package build links a host again when a result of [podslot.Ready] changes.
-func (h *Host) nearestIsAlone(p mesh.Port, rules rule.Effective) bool {
-	if len(h.Exporters) < 2 || !p.CarriesHTTP() {
-		return false
-	}
-	r, limits := h.ranking(rules, p.ForRequests(), ""), h.boundaries(rules)
-	all := slices.DeleteFunc(h.exporters(), func(e *Exporter) bool {
-		return e.Lost || e.Drained || e.outside(limits) || !slices.Contains(e.Ports, p.Number) || podslot.Ready(e.Backends, e.Remote) == 0
-	})
-	if len(all) < 2 || r.lb != nil && len(r.lb.Distribute) > 0 {
-		return false
-	}
-	byRank := func(a, b *Exporter) int { return r.distanceOf(a, "", "").compare(r.distanceOf(b, "", "")) }
-	slices.SortFunc(all, byRank)
-	mayDeny := func(e *Exporter) bool { return e.policies != nil && byRank(e, all[1]) == 0 }
-	return podslot.Ready(all[0].Backends, all[0].Remote) == 1 && byRank(all[0], all[1]) < 0 && !slices.ContainsFunc(all, mayDeny)
-}
-
-// leaveAtOnce makes each retry use the next priority. The only repetition would otherwise go to the endpoint that just failed.
-var leaveAtOnce = func() rule.Fragment {
-	once, _ := resilience.Policies(&resilience.Retries{Attempts: 1})
-	return rule.Encode(&routev3.RouteAction{RetryPolicy: &routev3.RetryPolicy{RetryPriority: once.RetryPriority}})
-}()
-
 // writeRetries adapts the retry policy in the action for safe or for other methods.
 func (r *Linked) writeRetries(l *linker, safe bool) {
 	if n := r.externalRetries(); n > 0 {
 		l.fragment(rule.Encode(&routev3.RouteAction{RetryPolicy: &routev3.RetryPolicy{NumRetries: u32(n)}}))
 	}
-	if safe && r.retriesByDefault() && !slices.ContainsFunc(r.Targets, func(to Resolved) bool { return !to.alone }) {
-		l.fragment(leaveAtOnce)
+	if safe && r.retriesByDefault() {
+		writeRetryTarget(l, r.Targets)
 	}
 }
 

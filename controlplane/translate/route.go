@@ -72,7 +72,7 @@ var (
 var (
 	everyDomain = rule.Encode(&routev3.VirtualHost{Domains: []string{"*"}, IncludeRequestAttemptCount: true})
 	routesOfAll = rule.Encode(&routev3.RouteConfiguration{
-		ResponseHeadersToRemove: []string{resilience.UnreachedHeader, resilience.CutHeader}, ValidateClusters: no(),
+		ResponseHeadersToRemove: []string{resilience.UnreachedHeader, resilience.CutHeader, deniedHeader}, ValidateClusters: no(),
 	})
 	// replies is what those have besides that answer by themselves: Envoy's own bound of a body is 4 kB.
 	replies = rule.Encode(&routev3.RouteConfiguration{MaxDirectResponseBodySizeBytes: u32(rule.MaxBody)})

@@ -161,6 +161,9 @@ func (r *Resolved) useVariant(h *Host, p mesh.Port, s *standIn, rules rule.Effec
 	}
 	if needed {
 		d.Host = &v
-		r.variant, r.Cluster, r.alone = &d, d.Name(), r.alone && len(v.inherited) == 0
+		r.variant, r.Cluster = &d, d.Name()
+		if r.retry != nextPriority || d.Subset != "" || len(v.inherited) > 0 { // otherwise the backend's own exporters come first
+			r.retry = d.retryTarget()
+		}
 	}
 }

@@ -25,7 +25,7 @@ func (h *Host) ForClient(w *mesh.Workload) *Host {
 }
 
 // anonymous is the path of the identity for which shared resources are made. No policy can name it.
-const anonymous = "/ns/-/sa/-"
+const anonymous = admission.Anonymous
 
 func (h *Host) identityOf(path string) string {
 	if path == "" {

@@ -67,6 +67,9 @@ func (s *Snapshot) addAdmissions(i *mesh.Import) {
 	for k := range i.Exporters {
 		if e := &i.Exporters[k]; e.Remote != nil {
 			e.Admission = e.Remote.Admission
+			if c := s.Remote.At(e.Cluster); len(e.Admission) == 0 && c != nil && !c.StandIns { // one release added both
+				e.Admission = []byte(admission.Unreported)
+			}
 		} else {
 			e.Admission = s.Admissions.At(i.Service).Encode()
 		}

@@ -100,5 +100,6 @@ func (f *folding) setDrained(u mesh.SetDrained) {
 
 // sameRank reports whether two versions of a catalogue give their exporter the same rank.
 func sameRank(a, b *mesh.Catalogue) bool {
-	return a.Lost == b.Lost && a.Stale == b.Stale && a.GatewayUp == b.GatewayUp && a.Drained == b.Drained && a.LatencyBand == b.LatencyBand
+	return a.Lost == b.Lost && a.Stale == b.Stale && a.GatewayUp == b.GatewayUp && a.Drained == b.Drained && a.LatencyBand == b.LatencyBand &&
+		a.StandIns == b.StandIns
 }

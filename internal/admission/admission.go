@@ -10,6 +10,8 @@ import (
 // Summary has one Guard for each set of policies among a service's pods. The nil Summary allows every client.
 type Summary struct {
 	Guards []Guard `json:"guards"`
+	// MarksDenials is set if the exporter's sidecars mark a denied retry, so that the client can try elsewhere.
+	MarksDenials bool `json:"marksDenials,omitempty"`
 }
 
 // Guard holds the policies of some pods.
@@ -135,6 +137,27 @@ func Denies(from, to *Summary, client string) string {
 	}
 	return ""
 }
+
+// Admits reports whether the policies may allow a request of some client in a trust domain. s may be nil.
+func (s *Summary) Admits(domain string) bool {
+	some := func(pattern string) bool {
+		first, _, _ := strings.Cut(pattern, "/")
+		return strings.HasPrefix(pattern, "*") || glob(first, domain)
+	}
+	allows := func(r Rule) bool {
+		return r.Deny == "" && !slices.ContainsFunc(r.Clients, func(c Clients) bool { return !c.Not && !slices.ContainsFunc(c.Patterns, some) })
+	}
+	deniesAll := func(r Rule) bool {
+		hasExceptions := slices.ContainsFunc(r.Clients, func(c Clients) bool { return c.Not && slices.ContainsFunc(c.Patterns, some) })
+		return r.Deny != "" && r.Condition == "" && !hasExceptions && r.matches(domain+Anonymous)
+	}
+	return s == nil || slices.ContainsFunc(s.Guards, func(g Guard) bool {
+		return (g.Allow == "" || slices.ContainsFunc(g.Rules, allows)) && !slices.ContainsFunc(g.Rules, deniesAll)
+	})
+}
+
+// Anonymous is the path of an identity that no policy can name.
+const Anonymous = "/ns/-/sa/-"
 
 // Key is equal for clients that match the same rules. s may be nil.
 func (s *Summary) Key(client string) string {

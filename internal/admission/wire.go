@@ -13,6 +13,9 @@ const (
 	maxTerms  = 512 // rules, client lists and patterns together
 )
 
+// Unreported takes the place of the summary for an exporter of 0.4.0 or earlier, which publishes none. It decodes to nil.
+const Unreported = "unreported"
+
 // unknown stands for a summary that exceeds the limits or cannot be read. No client moves to it.
 func unknown() *Summary {
 	return &Summary{Guards: []Guard{{Rules: []Rule{{Deny: "(too large to compare)", Condition: unknownCondition}}}}}
@@ -27,7 +30,7 @@ func (s *Summary) Public(domain string) []byte {
 		return nil
 	}
 	local := func(pattern string) bool { return strings.HasPrefix(pattern, domain+"/") }
-	out := &Summary{Guards: make([]Guard, len(s.Guards))}
+	out := &Summary{Guards: make([]Guard, len(s.Guards)), MarksDenials: true}
 	for i, g := range s.Guards {
 		out.Guards[i].Allow = g.Allow
 		for _, r := range g.Rules {
@@ -54,7 +57,7 @@ func (s *Summary) Encode() []byte {
 
 // Decode reads a summary. A bad one keeps voluntary moves away, but does not invalidate the export.
 func Decode(data []byte) *Summary {
-	if len(data) == 0 {
+	if len(data) == 0 || string(data) == Unreported {
 		return nil
 	}
 	s := &Summary{}

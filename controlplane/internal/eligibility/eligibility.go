@@ -136,3 +136,12 @@ func Ready(e Exporter, subset Subset) (n int) {
 	}
 	return n
 }
+
+// SpansZones reports whether a cluster has ready pods in several zones. b may be nil.
+func SpansZones(b *mesh.Backends) bool {
+	if b == nil {
+		return false
+	}
+	first := slices.IndexFunc(b.Instances, func(w *mesh.Workload) bool { return w.Ready })
+	return slices.ContainsFunc(b.Instances, func(w *mesh.Workload) bool { return w.Ready && w.Zone != b.Instances[first].Zone })
+}

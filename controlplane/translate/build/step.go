@@ -6,8 +6,8 @@ import (
 	"slices"
 	"sync"
 
+	"isthmus.dev/isthmus/controlplane/internal/eligibility"
 	"isthmus.dev/isthmus/controlplane/internal/istiopeers"
-	"isthmus.dev/isthmus/controlplane/internal/podslot"
 	"isthmus.dev/isthmus/controlplane/translate"
 	"isthmus.dev/isthmus/controlplane/world"
 	"isthmus.dev/isthmus/internal/pmap"
@@ -405,8 +405,12 @@ func sameShape(a, b *translate.Host) bool {
 // sameRetries reports whether a change of endpoints leaves the retry policies of a host's routes as they are. It is not part of
 // sameShape, because endpoint changes must not wait among the other changes.
 func sameRetries(a, b *translate.Host) bool {
+	ready := func(e *translate.Exporter, port uint32) int {
+		return eligibility.Ready(eligibility.Exporter{Exporter: &e.Exporter, Backends: e.Backends, Port: port}, nil)
+	}
 	return len(a.Exporters) < 2 || slices.EqualFunc(a.Exporters, b.Exporters, func(x, y translate.Exporter) bool {
-		return podslot.Ready(x.Backends, x.Remote) == podslot.Ready(y.Backends, y.Remote)
+		return x.Withdrawn == y.Withdrawn && eligibility.SpansZones(x.Backends) == eligibility.SpansZones(y.Backends) &&
+			!slices.ContainsFunc(x.Ports, func(port uint32) bool { return ready(&x, port) != ready(&y, port) })
 	})
 }
 
