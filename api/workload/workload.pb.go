@@ -842,9 +842,14 @@ type HealthReport struct {
 	Ipv6 bool `protobuf:"varint,8,opt,name=ipv6,proto3" json:"ipv6,omitempty"`
 	// Set by the east-west gateways of a hub, and of a cluster that hubs carry.
 	Tunnels *TunnelReport `protobuf:"bytes,9,opt,name=tunnels,proto3" json:"tunnels,omitempty"`
-	// Set by an east-west gateway that missed a change of endpoints while it was disconnected, once it has the new ones. It may have
-	// led connections to pods that stood in, so other clusters must reconnect.
-	CaughtUp      bool `protobuf:"varint,10,opt,name=caught_up,json=caughtUp,proto3" json:"caught_up,omitempty"`
+	// Set by an east-west gateway of 0.5.0 that missed a change of endpoints while it was disconnected, once it has the new ones.
+	// Later releases set moved_slots instead.
+	CaughtUp bool `protobuf:"varint,10,opt,name=caught_up,json=caughtUp,proto3" json:"caught_up,omitempty"`
+	// SNI names for which an east-west gateway's Envoy has accepted other pods. Open connections stay with the previous pods, so
+	// importers must reconnect. The list does not change until HealthAck.moved_batch confirms it.
+	MovedSlots []string `protobuf:"bytes,11,rep,name=moved_slots,json=movedSlots,proto3" json:"moved_slots,omitempty"`
+	// Identifies moved_slots. It increases with each list.
+	MovedBatch    uint64 `protobuf:"varint,12,opt,name=moved_batch,json=movedBatch,proto3" json:"moved_batch,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -947,6 +952,20 @@ func (x *HealthReport) GetCaughtUp() bool {
 		return x.CaughtUp
 	}
 	return false
+}
+
+func (x *HealthReport) GetMovedSlots() []string {
+	if x != nil {
+		return x.MovedSlots
+	}
+	return nil
+}
+
+func (x *HealthReport) GetMovedBatch() uint64 {
+	if x != nil {
+		return x.MovedBatch
+	}
+	return 0
 }
 
 type TunnelReport struct {
@@ -1241,7 +1260,9 @@ type HealthAck struct {
 	// To an east-west gateway that drains: close the listener, so that clients try another of the cluster's gateway addresses.
 	StopAccepting bool `protobuf:"varint,6,opt,name=stop_accepting,json=stopAccepting,proto3" json:"stop_accepting,omitempty"`
 	// To a hub's east-west gateway: the TunnelReport.address of every replica, with commas. Empty if they are not known yet.
-	Replicas      string `protobuf:"bytes,7,opt,name=replicas,proto3" json:"replicas,omitempty"`
+	Replicas string `protobuf:"bytes,7,opt,name=replicas,proto3" json:"replicas,omitempty"`
+	// To an east-west gateway: the latest HealthReport.moved_batch whose slots have new generations.
+	MovedBatch    uint64 `protobuf:"varint,8,opt,name=moved_batch,json=movedBatch,proto3" json:"moved_batch,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1323,6 +1344,13 @@ func (x *HealthAck) GetReplicas() string {
 		return x.Replicas
 	}
 	return ""
+}
+
+func (x *HealthAck) GetMovedBatch() uint64 {
+	if x != nil {
+		return x.MovedBatch
+	}
+	return 0
 }
 
 // Question is what a control plane asks an agent about its Envoy: one at a time on a stream, the next one when the last
@@ -1545,7 +1573,7 @@ const file_api_workload_workload_proto_rawDesc = "" +
 	"\x04port\x18\x03 \x01(\rR\x04port\"C\n" +
 	"\x06Bundle\x12\x14\n" +
 	"\x05roots\x18\x01 \x03(\fR\x05roots\x12#\n" +
-	"\rtrust_domains\x18\x02 \x03(\tR\ftrustDomains\"\x99\x03\n" +
+	"\rtrust_domains\x18\x02 \x03(\tR\ftrustDomains\"\xdb\x03\n" +
 	"\fHealthReport\x12\x14\n" +
 	"\x05ready\x18\x01 \x01(\bR\x05ready\x12\x18\n" +
 	"\amessage\x18\x02 \x01(\tR\amessage\x125\n" +
@@ -1558,7 +1586,11 @@ const file_api_workload_workload_proto_rawDesc = "" +
 	"\x04ipv6\x18\b \x01(\bR\x04ipv6\x12;\n" +
 	"\atunnels\x18\t \x01(\v2!.isthmus.workload.v1.TunnelReportR\atunnels\x12\x1b\n" +
 	"\tcaught_up\x18\n" +
-	" \x01(\bR\bcaughtUp\"\xf9\x01\n" +
+	" \x01(\bR\bcaughtUp\x12\x1f\n" +
+	"\vmoved_slots\x18\v \x03(\tR\n" +
+	"movedSlots\x12\x1f\n" +
+	"\vmoved_batch\x18\f \x01(\x04R\n" +
+	"movedBatch\"\xf9\x01\n" +
 	"\fTunnelReport\x12K\n" +
 	"\bfailures\x18\x01 \x03(\v2/.isthmus.workload.v1.TunnelReport.FailuresEntryR\bfailures\x12\x18\n" +
 	"\aaddress\x18\x02 \x01(\tR\aaddress\x12\x1e\n" +
@@ -1590,7 +1622,7 @@ const file_api_workload_workload_proto_rawDesc = "" +
 	"\n" +
 	"STATE_DOWN\x10\x02\x12\x0e\n" +
 	"\n" +
-	"STATE_BUSY\x10\x03\"\xd0\x01\n" +
+	"STATE_BUSY\x10\x03\"\xf1\x01\n" +
 	"\tHealthAck\x12\x14\n" +
 	"\x05drain\x18\x01 \x01(\bR\x05drain\x12\x14\n" +
 	"\x05epoch\x18\x02 \x01(\x04R\x05epoch\x12\x1b\n" +
@@ -1600,7 +1632,9 @@ const file_api_workload_workload_proto_rawDesc = "" +
 	"unrecorded\x18\x05 \x01(\tR\n" +
 	"unrecorded\x12%\n" +
 	"\x0estop_accepting\x18\x06 \x01(\bR\rstopAccepting\x12\x1a\n" +
-	"\breplicas\x18\a \x01(\tR\breplicas\"\x93\x02\n" +
+	"\breplicas\x18\a \x01(\tR\breplicas\x12\x1f\n" +
+	"\vmoved_batch\x18\b \x01(\x04R\n" +
+	"movedBatch\"\x93\x02\n" +
 	"\bQuestion\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\x126\n" +
 	"\asubject\x18\x02 \x01(\x0e2\x1c.isthmus.workload.v1.SubjectR\asubject\x12A\n" +

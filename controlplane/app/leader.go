@@ -82,6 +82,7 @@ func (r *process) lead(ctx context.Context) error {
 	}
 	allocator := commit.New(commit.Config{
 		Store: settings.Allocations, Leap: settings.Leap, Snapshot: state.Snapshot, Watch: state.Watch, Send: state.Send, Logger: levels.Of(c.Log, "world"),
+		Moved: local.Proxies.Tracker.MovedSlots(),
 	})
 	trust := adminapi.Trust{Core: core}.WithSchedule(c.RootRotationInterval, levels.Of(c.Log, "federation"))
 	local.Schedule = trust.Schedule

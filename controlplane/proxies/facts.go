@@ -34,6 +34,9 @@ func checkReport(r *workload.HealthReport) error {
 	if s := r.GetSecrets(); len(s.GetAnchors()) > sha256.Size || len(s.GetSerial()) > maxSerial {
 		return fmt.Errorf("proxy report has a hash of %d bytes and a serial number of %d bytes (limits %d and %d)", len(s.GetAnchors()), len(s.GetSerial()), sha256.Size, maxSerial)
 	}
+	if n := len(r.GetMovedSlots()); n > maxMovedSlots {
+		return fmt.Errorf("proxy report has %d moved slots (limit %d)", n, maxMovedSlots)
+	}
 	if t := r.GetTunnels(); t != nil && proto.Size(t) > maxTunnelReport {
 		return fmt.Errorf("proxy report has %d bytes about tunnels (limit %d)", proto.Size(t), maxTunnelReport)
 	}

@@ -20,7 +20,7 @@ type GatewayState struct {
 type gatewayReport struct {
 	ready    bool
 	round    uint32 // 0 unless the gateway drains
-	caughtUp bool
+	caughtUp bool   // only gateways of 0.5.0 set it
 }
 
 func gatewayReportOf(r *workload.HealthReport) gatewayReport {

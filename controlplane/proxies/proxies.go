@@ -20,6 +20,7 @@ import (
 
 	"isthmus.dev/isthmus/api/rpc/workloadrpc"
 	"isthmus.dev/isthmus/api/workload"
+	"isthmus.dev/isthmus/controlplane/internal/podslot"
 	"isthmus.dev/isthmus/controlplane/world"
 	"isthmus.dev/isthmus/mesh"
 	"isthmus.dev/isthmus/trust/identity"
@@ -64,6 +65,7 @@ type Tracker struct {
 	direct   *Streams // serves Report
 	facts    ledger
 	gateways gateways
+	moved    chan podslot.Moved
 }
 
 // event is what a stream tells Run.
@@ -95,7 +97,7 @@ func New(config Config) *Tracker {
 	if config.Reconnect == 0 {
 		config.Reconnect = 15 * time.Second
 	}
-	t := &Tracker{config: config, events: make(chan event), stopped: make(chan struct{})}
+	t := &Tracker{config: config, events: make(chan event), stopped: make(chan struct{}), moved: make(chan podslot.Moved)}
 	t.direct = NewStreams(StreamsConfig{Basis: config.Basis, Reissue: config.Reissue, Identify: func(ctx context.Context) (mesh.ProxyID, error) {
 		name, err := config.Identify(ctx)
 		return mesh.ProxyID{Kind: mesh.Sidecar, Namespace: name.Namespace, Instance: name.Name}, err

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"isthmus.dev/isthmus/api/workload"
+	"isthmus.dev/isthmus/controlplane/internal/podslot"
 	"isthmus.dev/isthmus/mesh"
 )
 
@@ -29,6 +30,9 @@ type session struct {
 	renewing bool
 	// stopWatching is nil unless the proxy is an east-west gateway.
 	stopWatching context.CancelFunc
+	// moved has capacity 1, and movedBatch is the last batch that it got.
+	moved      chan podslot.Moved
+	movedBatch uint64
 }
 
 // Sink returns the sink for the health streams of a replica.
@@ -38,7 +42,9 @@ func (t *Tracker) Sink(replica string) Sink {
 		if proxy.Kind == mesh.EastWest {
 			var ctx context.Context
 			ctx, s.stopWatching = context.WithCancel(context.Background())
+			s.moved = make(chan podslot.Moved, 1)
 			go s.watchGateways(ctx)
+			go s.forwardMoved(ctx)
 		}
 		t.sessions.mu.Lock()
 		defer t.sessions.mu.Unlock()
@@ -66,6 +72,7 @@ func (s *session) Report(report *workload.HealthReport) {
 	if s.stopWatching != nil {
 		t.gateways.set(s.id, gatewayReportOf(report))
 		t.gateways.setTunnels(s.id, report.GetTunnels())
+		s.noteMoved(report)
 	}
 	if t.config.Draining != nil && gatewayReportOf(report).round > 0 {
 		t.config.Draining(s.proxy)

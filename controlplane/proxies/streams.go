@@ -36,6 +36,8 @@ type Order struct {
 	StopAccepting bool
 	// Replicas are the addresses of a hub's east-west gateways, with commas; empty: no news.
 	Replicas string `json:",omitempty"`
+	// MovedBatch confirms a gateway's report of moved slots; 0: no news.
+	MovedBatch uint64 `json:",omitempty"`
 }
 
 // Sink receives a health stream that has opened. It may call order from any goroutine; order does not block.
@@ -165,6 +167,7 @@ func (a *agentStream) setOrder(o Order) {
 		a.order.Unrecorded = o.Unrecorded
 	}
 	a.order.Replicas = cmp.Or(o.Replicas, a.order.Replicas)
+	a.order.MovedBatch = max(o.MovedBatch, a.order.MovedBatch)
 	select {
 	case a.ordered <- struct{}{}:
 	default:
@@ -212,7 +215,7 @@ func (s *Streams) sendOrders(ctx context.Context, stream workloadrpc.Health_Repo
 		s.locked(func() { within = max(time.Duration(len(s.open))*spreadEach, leastSpread) })
 		err := stream.Send(&workload.HealthAck{
 			Epoch: basis.Epoch, RootId: basis.Root[:], WithinMs: uint32(within.Milliseconds()), Unrecorded: order.Unrecorded, StopAccepting: order.StopAccepting,
-			Replicas: order.Replicas,
+			Replicas: order.Replicas, MovedBatch: order.MovedBatch,
 		})
 		if err != nil {
 			return // Recv fails too

@@ -163,7 +163,11 @@ func (a *Agent) wire() error {
 	inspector := envoy.Inspector{Admin: a.envoy.Admin, Levels: levels.From(cfg.Log)}
 	a.reporter = health.Reporter{
 		Monitor: a.health, Uplink: link, Inspect: inspector.Serve,
-		OnAck:  func(ack *workload.HealthAck) { a.identity.Order(ack); a.tunnels.Order(ack) },
+		OnAck: func(ack *workload.HealthAck) {
+			a.identity.Order(ack)
+			a.tunnels.Order(ack)
+			a.xds.ConfirmMoved(ack.GetMovedBatch())
+		},
 		Shared: []health.Stream{a.telemetry.SendMetrics, a.telemetry.SendSignals, a.telemetry.Tap},
 	}
 	if a.secrets != nil {

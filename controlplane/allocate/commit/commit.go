@@ -14,10 +14,12 @@ import (
 	"log/slog"
 	"maps"
 	"net/netip"
+	"slices"
 	"sync/atomic"
 	"time"
 
 	"isthmus.dev/isthmus/controlplane/allocate"
+	"isthmus.dev/isthmus/controlplane/internal/podslot"
 	"isthmus.dev/isthmus/controlplane/world"
 	"isthmus.dev/isthmus/internal/limits"
 	"isthmus.dev/isthmus/internal/pmap"
@@ -39,6 +41,8 @@ type Config struct {
 	Watch    func(context.Context) <-chan struct{}
 	Send     func(context.Context, ...mesh.Update) error
 	Logger   *slog.Logger
+	// Moved delivers the reports of east-west gateways. It may be nil.
+	Moved <-chan podslot.Moved
 	// SlotLimit is the greatest number of slots of a service; 0 means allocate.SlotLimit.
 	SlotLimit int
 	// Leap is for a store that writes slots behind, so that a predecessor may have published generations that it does not have: a slot whose pods
@@ -71,6 +75,8 @@ type Committer struct {
 	own, foreign hostQueue
 	services     map[mesh.ServiceName]bool
 	failed       bool
+	// moved are the slots of the current report whose new generations are not stored yet.
+	moved map[mesh.ServiceName][]uint32
 	// inherited are the services that were there at the start, until they are placed; nil before the state is complete.
 	inherited map[mesh.ServiceName]bool
 }
@@ -116,17 +122,30 @@ func (c *Committer) Run(ctx context.Context) error {
 	ticker := time.NewTicker(look)
 	defer ticker.Stop()
 	for {
+		var reports <-chan podslot.Moved
+		if c.seen.Ready {
+			reports = c.config.Moved
+		}
+		var report podslot.Moved
 		select {
 		case <-ctx.Done():
 			return nil
+		case report = <-reports:
 		case _, open := <-changed:
 			if !open {
 				return nil
 			}
 		case <-ticker.C:
 		}
+		c.moved = report.Slots()
+		for name := range c.moved {
+			c.services[name] = true
+		}
 		if err := c.settle(ctx); err != nil {
 			return ended(ctx, err)
+		}
+		if report.Done != nil {
+			report.Done()
 		}
 	}
 }
@@ -159,6 +178,7 @@ func (c *Committer) settle(ctx context.Context) error {
 		c.recovered()
 		c.version = version
 		for name, placement := range piece.Slots {
+			delete(c.moved, name)
 			if len(placement.Slots) == 0 && !placement.Served {
 				delete(c.placed, name)
 			} else {
@@ -414,6 +434,13 @@ func (c *Committer) place(name mesh.ServiceName) mesh.Placement {
 	}
 	for _, w := range instances {
 		next.Served = next.Served || w.Ready
+	}
+	for i, s := range next.Slots {
+		// Importers do not use a slot without a ready pod, and gateways report it again when it gets one.
+		ready := func(w *mesh.Workload) bool { return w.Ready && slices.Contains(s.Pods, w.Name) }
+		if slices.Contains(c.moved[name], s.Slot.Index) && slices.ContainsFunc(instances, ready) {
+			next.Slots[i].Slot.Generation++
+		}
 	}
 	return next
 }

@@ -35,7 +35,7 @@ type XDS interface {
 	State() xds.State
 	Listeners() error
 	Behind() []string
-	CaughtUp() bool
+	MovedSlots() (names []string, batch uint64)
 	Secrets() *workload.Secrets
 	Watch(context.Context) <-chan struct{}
 }
@@ -223,7 +223,7 @@ func (h *Monitor) secrets() *workload.Secrets {
 // compose makes a report of what was found.
 func (h *Monitor) compose(why error) *workload.HealthReport {
 	report := &workload.HealthReport{Behind: h.cfg.XDS.Behind(), Secrets: h.secrets(), Ipv6: h.cfg.IPv6 != nil && h.cfg.IPv6.Usable()}
-	report.CaughtUp = h.cfg.Kind == mesh.EastWest && h.cfg.XDS.CaughtUp()
+	report.MovedSlots, report.MovedBatch = h.cfg.XDS.MovedSlots()
 	if h.cfg.Loads != nil {
 		report.LoadFailure = h.cfg.Loads.LastFailure()
 	}

@@ -24,7 +24,7 @@ type fakeXDS struct{}
 func (fakeXDS) State() xds.State                      { return xds.State{} }
 func (fakeXDS) Listeners() error                      { return nil }
 func (fakeXDS) Behind() []string                      { return []string{xds.RouteType} }
-func (fakeXDS) CaughtUp() bool                        { return false }
+func (fakeXDS) MovedSlots() ([]string, uint64)        { return nil, 0 }
 func (fakeXDS) Secrets() *workload.Secrets            { return &workload.Secrets{} }
 func (fakeXDS) Watch(context.Context) <-chan struct{} { return nil }
 

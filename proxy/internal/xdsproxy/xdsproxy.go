@@ -80,8 +80,8 @@ type Proxy struct {
 	envoyLive atomic.Pointer[envoyReport]      // the latest report; nil: Envoy is not connected
 	doubtful  atomic.Pointer[[]string]         // verdict.behind
 	uptaken   atomic.Pointer[workload.Secrets] // uptake.message
-	doubted   bell.Bell                        // rung when either changes, or CaughtUp does
-	catchUp   catchUp
+	doubted   bell.Bell                        // rung when either changes, or MovedSlots does
+	moved     movedSlots
 	counters  counters
 	reports   chan envoyReport
 
@@ -115,6 +115,7 @@ func New(cfg Config) *Proxy {
 		reports:   make(chan envoyReport),
 		client:    newClient(xds.State{}, cfg.types()),
 		verdict:   newVerdict(),
+		moved:     movedSlots{received: map[string]bool{}, accepted: map[string]bool{}},
 		received:  map[string]bool{},
 	}
 	if roots, err := systemRoots(); err == nil {
@@ -236,14 +237,11 @@ func (h *Proxy) settle() {
 	h.link.send(answers...)
 	h.tellDoubt()
 	h.tellUptake()
-	h.tellCatchUp()
+	h.tellMoved()
 }
 
 // take takes what happened on the stream to the control plane.
 func (h *Proxy) take(e linkEvent) {
-	if !h.Connected() {
-		h.catchUp.resumed = time.Now()
-	}
 	switch {
 	case e.stream != nil:
 		h.link.opened(e.stream)
@@ -406,7 +404,7 @@ func (h *Proxy) Behind() []string { return *h.doubtful.Load() }
 // Secrets returns the certificate and trust anchors that Envoy has acknowledged. The caller must not change them.
 func (h *Proxy) Secrets() *workload.Secrets { return h.uptaken.Load() }
 
-// Watch signals each change of Behind, CaughtUp or Secrets, as bell.Bell.Watch does.
+// Watch signals each change of Behind, MovedSlots or Secrets, as bell.Bell.Watch does.
 func (h *Proxy) Watch(ctx context.Context) <-chan struct{} { return h.doubted.Watch(ctx) }
 
 // Connected reports whether the control plane is responding.

@@ -3,16 +3,18 @@ package xdsproxy
 import (
 	"crypto/x509"
 	"io"
+	"slices"
 	"testing"
 
 	"google.golang.org/protobuf/types/known/anypb"
 
+	"isthmus.dev/isthmus/mesh"
 	"isthmus.dev/isthmus/proxy/internal/identity"
 	"isthmus.dev/isthmus/trust/ca"
 	"isthmus.dev/isthmus/xds"
 )
 
-func TestCaughtUpOnlyAfterMissedEndpoints(t *testing.T) {
+func TestMovedSlotsAreReportedFromAcceptanceUntilConfirmation(t *testing.T) {
 	key, err := ca.NewKey()
 	if err != nil {
 		t.Fatal(err)
@@ -22,38 +24,39 @@ func TestCaughtUpOnlyAfterMissedEndpoints(t *testing.T) {
 		body := &anypb.Any{TypeUrl: xds.EndpointType, Value: []byte(version)}
 		return c.state.Apply(xds.EndpointType, []xds.Resource{{Name: name, Version: version, Body: body}}, nil)
 	}
+	c.hub.cfg.Kind = mesh.EastWest
 	reconnect := func(state xds.State) {
 		c.hub.take(linkEvent{err: io.EOF})
 		c.hub.settle()
-		if c.hub.CaughtUp() {
-			t.Error("the report outlasts its stream")
-		}
 		c.state = state
 		c.connect()
 		c.hub.take(linkEvent{served: true})
 	}
-	expect := func(when string, envoyRuns, want bool) {
+	expect := func(when string, envoyRuns bool, want ...string) uint64 {
 		t.Helper()
 		for c.step(envoyRuns) {
 		}
-		if got := c.hub.CaughtUp(); got != want {
-			t.Errorf("%s: caught up is %v, want %v", when, got, want)
+		got, batch := c.hub.MovedSlots()
+		if !slices.Equal(got, want) {
+			t.Errorf("%s: moved slots are %v, want %v", when, got, want)
 		}
+		return batch
 	}
 
 	reconnect(with("slot", "1"))
 	c.start()
-	expect("at the start", true, false)
-	reconnect(c.state)
-	expect("after an outage without a change", true, false)
-	c.hub.catchUp.resumed = c.hub.catchUp.resumed.Add(-2 * catchUpTime)
-	c.set(with("slot", "2"))
-	expect("after a later change on an open stream", true, false)
+	expect("at the start", true)
 	reconnect(with("other", "1"))
-	expect("after it missed only a new resource", true, false)
+	expect("after it missed only a new resource", true)
+	c.set(with("slot", "2"))
+	expect("before Envoy has a change", false)
+	first := expect("once Envoy has it", true, "slot")
 	reconnect(with("slot", "3"))
-	expect("before Envoy has the missed change", false, false)
-	expect("once Envoy has it", true, true)
-	reconnect(c.state)
-	expect("on the next stream", true, false)
+	expect("on the next stream", true, "slot")
+	c.hub.ConfirmMoved(first)
+	second := expect("after a change that the confirmation may have preceded", true, "slot")
+	c.hub.ConfirmMoved(first)
+	expect("after a repeated confirmation", true, "slot")
+	c.hub.ConfirmMoved(second)
+	expect("after both confirmations", true)
 }
