@@ -10,6 +10,9 @@ import (
 	"isthmus.dev/isthmus/xds"
 )
 
+// gatewayAttempts does not depend on a member's addresses, because Envoy closes the connections of a filter chain that changes.
+const gatewayAttempts = 3
+
 // egress adds, for every other member with a gateway, the internal listener that slots connect to and the cluster of
 // its gateways.
 func (v *view) egress(out Resources) {
@@ -18,7 +21,7 @@ func (v *view) egress(out Resources) {
 			continue
 		}
 		proxy := tcpTo(EgressName(m.Name), GatewayClusterName(m.Name))
-		proxy.MaxConnectAttempts = u32(uint32(min(len(m.Gateways), 3)))
+		proxy.MaxConnectAttempts = u32(gatewayAttempts)
 		out.add(xds.ListenerType, EgressName(m.Name), &listenerv3.Listener{
 			Name:              EgressName(m.Name),
 			ListenerSpecifier: &listenerv3.Listener_InternalListener{InternalListener: &listenerv3.Listener_InternalListenerConfig{}},
