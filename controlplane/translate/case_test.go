@@ -126,7 +126,7 @@ func snapshot(t testing.TB, sc *scenario, registry []byte) *scene {
 		}
 	}
 	for c, services := range sc.Remote {
-		catalogue := &mesh.Catalogue{Cluster: c, Lost: slices.Contains(sc.Lost, c), Services: map[mesh.ServiceName]*mesh.ExportedService{}}
+		catalogue := &mesh.Catalogue{Cluster: c, StandIns: true, Lost: slices.Contains(sc.Lost, c), Services: map[mesh.ServiceName]*mesh.ExportedService{}}
 		for name, svc := range services {
 			n := serviceName(t, name)
 			e := &mesh.ExportedService{Name: n, Ports: svc.Ports, Identities: svc.Identities, Slots: svc.Slots, To: svc.To}

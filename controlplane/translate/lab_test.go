@@ -161,7 +161,7 @@ func exported(s *scene) *mesh.Catalogue {
 		slot.Slot.Healthy, slot.Slot.Total, slot.Slot.Workload = 1, 1, traffic.Of("", s.Workloads[slot.Pods[0]]).Name()
 		svc.Slots = append(svc.Slots, slot.Slot)
 	}
-	return &mesh.Catalogue{Cluster: s.Trust.Self, Services: map[mesh.ServiceName]*mesh.ExportedService{reviews: svc}}
+	return &mesh.Catalogue{Cluster: s.Trust.Self, StandIns: true, Services: map[mesh.ServiceName]*mesh.ExportedService{reviews: svc}}
 }
 
 // envoy runs one proxy until the test ends or stop is called; it returns when the proxy is ready.

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"net"
 	"net/http"
+	"strings"
 	"sync/atomic"
 	"testing"
 
@@ -111,15 +112,72 @@ func TestExternalHostGetsNoAttemptsBeyondItsEndpoints(t *testing.T) {
 	}
 }
 
-func TestRepetitionLeavesTheClusterOnlyWithoutAnotherPod(t *testing.T) {
-	for zones, want := range map[string]string{"a": "west", "aa": "east"} {
+func TestRepetitionLeavesThePriority(t *testing.T) {
+	parallel(t)
+	for zones, want := range map[string]string{"a": "west", "aaa": "west", "aab": "east"} {
 		t.Run(zones, func(t *testing.T) {
 			l := newRetryLab(t, zones, "")
-			l.pods[0].instead.Store(new(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-				w.Header().Set(resilience.CutHeader, r.Header.Get("X-Envoy-Attempt-Count"))
-				w.WriteHeader(http.StatusServiceUnavailable)
-			})))
-			l.expect(t, 10, want, "one application resets every connection")
+			for _, pod := range l.pods[:strings.Count(zones, "a")] {
+				pod.instead.Store(new(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+					w.Header().Set(resilience.CutHeader, r.Header.Get("X-Envoy-Attempt-Count"))
+					w.WriteHeader(http.StatusServiceUnavailable)
+				})))
+			}
+			l.expect(t, 10, want, "the applications in the client's zone reset every connection")
 		})
+	}
+}
+
+// Both pods of east drop first attempts. North is nearer than west, and denies one path.
+func TestRepetitionGoesToTheNextClusterThatAdmitsIt(t *testing.T) {
+	parallel(t)
+	l := newLab(t)
+	east, north, west := l.cluster("east", l.podIP(1), l.podIP(2)), l.cluster("north", l.podIP(3)), l.cluster("west", l.podIP(4))
+	north.Config.Rules = compiled(t, security("AuthorizationPolicy", "shop", "admin",
+		fmt.Sprintf("{action: DENY, rules: [{to: [{operation: {ports: ['%d'], paths: [/admin]}}]}]}", httpPort)))
+	east.VIPs, _ = allocate.Addresses(nil, []mesh.Host{reviews.ClusterSetHost()})
+	arrivals := make(chan string, 100)
+	for _, s := range []*scene{east, north, west} {
+		l.apps = map[uint32]string{httpPort: serveHTTP(t, &http.Server{Handler: http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
+			arrivals <- string(s.Trust.Self)
+			if len(arrivals) == 1 || r.URL.Path == "/crash" {
+				panic(http.ErrAbortHandler)
+			}
+		})})}
+		l.server(s, 0)
+		if s == east {
+			l.server(s, 1)
+		} else {
+			l.gateway(s)
+		}
+	}
+	policies := north.snapshot().Admissions.At(reviews)
+	for client, c := range map[string]struct {
+		change        func(north *mesh.Catalogue)
+		public, admin string
+	}{
+		"three":   {func(*mesh.Catalogue) { east.Remote["west"] = exported(west) }, "north", "west"},
+		"two":     {func(*mesh.Catalogue) {}, "north", "east"},
+		"drained": {func(c *mesh.Catalogue) { c.Drained = true }, "east", "east"},
+		"0.5.0":   {func(c *mesh.Catalogue) { c.Services[reviews].Admission = policies.Encode() }, "east", "east"},
+		"0.4.0":   {func(c *mesh.Catalogue) { c.StandIns, c.Services[reviews].Admission = false, nil }, "east", "east"},
+	} {
+		east.Remote = map[mesh.ClusterName]*mesh.Catalogue{"north": exported(north)}
+		east.Remote["north"].Services[reviews].Admission = policies.Public("north." + testFederation)
+		c.change(east.Remote["north"])
+		web := l.clientNamed(client, east)[translate.RouteName(reviews.ClusterSetHost(), 8080)]
+		for request, want := range map[string]string{
+			"GET /": "200 east " + c.public, "GET /admin": "200 east " + c.admin, "GET /crash": "503 east " + c.public, "POST /": "503 east",
+		} {
+			method, path, _ := strings.Cut(request, " ")
+			code, _ := l.once(web, method, path)
+			got := fmt.Sprint(code)
+			for len(arrivals) > 0 {
+				got += " " + <-arrivals
+			}
+			if got != want {
+				t.Errorf("%s: %s: status and arrivals are %q, want %q", client, request, got, want)
+			}
+		}
 	}
 }

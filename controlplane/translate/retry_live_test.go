@@ -181,7 +181,7 @@ func TestRetrySurvivesRemovalOfAllLocalEndpoints(t *testing.T) {
 	l.expect(t, 1, "west", "both endpoints are removed during an attempt in the other zone")
 }
 
-func TestRetryStaysInClusterWithThreeDeadPods(t *testing.T) {
+func TestPostStaysInClusterWithThreeDeadPods(t *testing.T) {
 	for _, balancer := range []string{"ROUND_ROBIN", "LEAST_REQUEST"} {
 		t.Run(balancer, func(t *testing.T) {
 			l := newRetryLab(t, strings.Repeat("a", 5), "{apiVersion: networking.istio.io/v1, kind: DestinationRule, metadata: {name: r}, "+
@@ -189,11 +189,19 @@ func TestRetryStaysInClusterWithThreeDeadPods(t *testing.T) {
 			for _, pod := range l.pods[:3] {
 				pod.killApplication()
 			}
-			l.expect(t, 40, "east", "three of five applications are dead")
+			stays := func(when string) {
+				if by, failed, _ := l.load(l.web, "POST", 40); by["east"] != 40 {
+					t.Errorf("%s: POSTs served by %v, want 40 by east; failed: %.300q", when, by, failed)
+				}
+			}
+			stays("three of five applications are dead")
 			for _, pod := range l.pods[:3] {
 				pod.server.Close()
 			}
-			l.expect(t, 40, "east", "three of five sidecars are dead")
+			if _, failed, _ := l.load(l.web, "GET", 40); len(failed) > 0 { // they may leave, and they find the closed connections
+				t.Errorf("three of five sidecars are dead: GETs failed: %.300q", failed)
+			}
+			stays("three of five sidecars are dead")
 			for _, pod := range l.pods[3:] {
 				pod.server.Close()
 			}

@@ -56,3 +56,29 @@ func FuzzDecode(f *testing.F) {
 		}
 	})
 }
+
+func TestAdmitsSomeClientOfADomain(t *testing.T) {
+	from := func(not bool, patterns ...string) []Clients { return []Clients{{Not: not, Patterns: patterns}} }
+	for about, c := range map[string]struct {
+		rule Rule
+		want bool
+	}{
+		"allows one client":        {Rule{Clients: from(false, "east.mesh/ns/a/sa/b")}, true},
+		"allows every cluster":     {Rule{Clients: from(false, "*.mesh/ns/a/sa/*")}, true},
+		"allows one path":          {Rule{Condition: "path"}, true},
+		"allows a third cluster":   {Rule{Clients: from(false, "north.mesh/ns/*/sa/*")}, false},
+		"denies one path":          {Rule{Deny: "d", Condition: "path"}, true},
+		"denies one client":        {Rule{Deny: "d", Clients: from(false, "east.mesh/ns/a/sa/b")}, true},
+		"denies all but one":       {Rule{Deny: "d", Clients: from(true, "east.mesh/ns/a/sa/b")}, true},
+		"denies all but its own":   {Rule{Deny: "d", Clients: from(true)}, false},
+		"denies the whole cluster": {Rule{Deny: "d", Clients: from(false, "east.mesh/*")}, false},
+	} {
+		g := Guard{Rules: []Rule{c.rule}}
+		if c.rule.Deny == "" {
+			g.Allow = "a"
+		}
+		if got := (&Summary{Guards: []Guard{g}}).Admits("east.mesh"); got != c.want {
+			t.Errorf("%s: got %t, want %t", about, got, c.want)
+		}
+	}
+}

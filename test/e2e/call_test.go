@@ -174,6 +174,7 @@ func faultsCostNothing(t *testing.T, d *demo) {
 		{"kill", "north"},
 		{"freeze", "north/reviews-v1-1/sidecar"},
 		{"kill", "north/reviews-v1-1/app"},
+		{"kill", "north/apps"},
 		{"cut", "north"},
 		{"kill", "north/controlplane"},
 	} {
@@ -186,24 +187,7 @@ func faultsCostNothing(t *testing.T, d *demo) {
 			t.Error(got)
 		}
 	})
-	// By default a request is repeated only once after a reset, and that repetition can reach another dying application.
-	t.Run("all apps die, with retries", func(t *testing.T) {
-		d.apply(t, "east", retriesAfterResets)
-		defer d.isthmus(t, "east", "delete", "VirtualService", "resets", "-n", "shop")
-		d.awaitCode(t, "east", "reviews"+domain+"/applied", "caller", "418")
-		underLoad(t, "kill", "north/apps")
-	})
 }
-
-const retriesAfterResets = `apiVersion: networking.istio.io/v1
-kind: VirtualService
-metadata: {name: resets, namespace: shop}
-spec:
-  hosts: [reviews` + domain + `]
-  http:
-  - {match: [{uri: {exact: /applied}}], directResponse: {status: 418}}
-  - {route: [{destination: {host: reviews` + domain + `}}], retries: {attempts: 8, retryOn: reset}}
-`
 
 func northAnswers(t *testing.T, d *demo) {
 	t.Helper()

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"isthmus.dev/isthmus/controlplane/allocate"
+	"isthmus.dev/isthmus/controlplane/internal/podslot"
 	"isthmus.dev/isthmus/controlplane/world"
 	"isthmus.dev/isthmus/mesh"
 )
@@ -27,6 +28,7 @@ type registry struct {
 	broken  error
 	largest int
 	leap    uint32
+	moved   chan podslot.Moved
 }
 
 func newRegistry() *registry {
@@ -89,7 +91,7 @@ func (r *registry) CommitAllocated(ctx context.Context, version int64, p mesh.Al
 func start(t *testing.T, r *registry, first ...mesh.Update) (*world.Owner, *Committer) {
 	t.Helper()
 	o := world.New(world.Config{ConfigDelay: -1})
-	c := New(Config{Store: r, Leap: r.leap, Snapshot: o.Snapshot, Watch: o.Watch, Send: func(ctx context.Context, updates ...mesh.Update) error {
+	c := New(Config{Store: r, Leap: r.leap, Moved: r.moved, Snapshot: o.Snapshot, Watch: o.Watch, Send: func(ctx context.Context, updates ...mesh.Update) error {
 		r.mu.Lock() // published means written
 		for _, u := range updates {
 			if vips, ok := u.(mesh.SetVIPs); ok {

@@ -42,7 +42,7 @@ func large() world.Folded {
 	}
 	updates := []mesh.Update{mesh.SetTrust{Trust: trust}}
 	for _, name := range services {
-		trust.Members = append(trust.Members, mesh.Member{Name: mesh.ClusterName(name), Namespaces: []string{"*"}})
+		trust.Members = append(trust.Members, mesh.Member{Name: mesh.ClusterName(name), Namespaces: []string{"*"}, Gateways: []mesh.Gateway{{}}})
 		updates = append(updates, export(name, nil))
 	}
 	return world.Folded{}.Apply(updates...)

@@ -18,7 +18,7 @@ type Moved struct {
 func (m Moved) Slots() map[mesh.ServiceName][]uint32 {
 	out := map[mesh.ServiceName][]uint32{}
 	for _, name := range m.Names {
-		first, _, _ := strings.Cut(name, ".")
+		first, _, _ := strings.Cut(name, ".outbound_.")
 		index, err := strconv.ParseUint(strings.TrimPrefix(first, "s"), 10, 32)
 		host, _ := mesh.HostOfSNI(name)
 		if service, _, ok := mesh.ParseHost(host); ok && err == nil {

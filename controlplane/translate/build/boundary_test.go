@@ -61,7 +61,7 @@ func anyRoutesOfWeb(t *rapid.T) string {
 
 func anyExports(t *rapid.T, cluster mesh.ClusterName) mesh.Update {
 	flag := func(name string) bool { return rapid.IntRange(0, 2).Draw(t, name) == 2 }
-	c := &mesh.Catalogue{Cluster: cluster, Drained: flag("drained"), Lost: flag("lost")}
+	c := &mesh.Catalogue{Cluster: cluster, Drained: flag("drained"), Lost: flag("lost"), StandIns: !flag("0.4.0")}
 	c.Services = map[mesh.ServiceName]*mesh.ExportedService{}
 	for _, short := range boundedServices[:rapid.IntRange(1, 3).Draw(t, "exported")] {
 		e := &mesh.ExportedService{Name: mesh.ServiceName{Namespace: "shop", Name: short}, Ports: boundedPorts, Served: true}

@@ -110,7 +110,7 @@ func (l *leaderLab) lead(updates ...mesh.Update) {
 	}
 	l.stop = func() { cancel(); running.Wait() }
 	updates = append(updates, ports.Stored(maps.Keys(nameSet{})),
-		mesh.SetTrust{Trust: &mesh.Trust{Federation: "mesh.example.com", Self: "east", Members: []mesh.Member{{Name: "east", Namespaces: []string{"*"}}, {Name: "west", Namespaces: []string{"*"}}}}},
+		mesh.SetTrust{Trust: &mesh.Trust{Federation: "mesh.example.com", Self: "east", Members: []mesh.Member{{Name: "east", Namespaces: []string{"*"}}, reachable("west")}}},
 		mesh.SetWorkload{Workload: &mesh.Workload{Name: mesh.WorkloadName{Namespace: mesh.SystemNamespace, Name: "edge"}, Address: netip.MustParseAddr("10.0.0.9"), Edge: true, Ready: true}})
 	for _, source := range mesh.Sources {
 		updates = append(updates, mesh.Synced{Source: source})

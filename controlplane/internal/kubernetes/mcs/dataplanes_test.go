@@ -164,7 +164,7 @@ func TestEveryDataPlaneSurvivesOneOfTwoExporters(t *testing.T) {
 		d := newDataPlanes(t)
 		d.lead(fromWest())
 		trust := *d.state.Snapshot().Trust
-		trust.Members = []mesh.Member{trust.Members[0], {Name: "north", Namespaces: []string{"*"}}, trust.Members[1]}
+		trust.Members = []mesh.Member{trust.Members[0], reachable("north"), trust.Members[1]}
 		d.send(mesh.SetTrust{Trust: &trust}, exporter("north", 1))
 		d.expect("", viaEdge)
 		if got := len(d.imports.get(web).Status.Clusters); got != 2 {

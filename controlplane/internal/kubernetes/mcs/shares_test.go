@@ -54,7 +54,7 @@ func TestMemberKeepsToItsShareOfClusterIPs(t *testing.T) {
 			t.Errorf("the checks are %s", got)
 		}
 		trust := *l.state.Snapshot().Trust
-		trust.Members = append(trust.Members, mesh.Member{Name: "north", Namespaces: []string{"*"}})
+		trust.Members = append(trust.Members, reachable("north"))
 		l.send(mesh.SetTrust{Trust: &trust}, exporting("north", 1, 1))
 		expect("another member", 97)
 		l.lead()
