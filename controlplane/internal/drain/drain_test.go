@@ -100,6 +100,9 @@ func keepsChains(t *testing.T, before, after xds.State) bool {
 		if a.BindToPort != nil && len(a.ListenerFilters) > 0 { // the agent applies this timeout, not Envoy
 			a.ListenerFiltersTimeout = b.ListenerFiltersTimeout
 		}
+		if r.Name == "gateway" { // the agent gives each port of an east-west gateway its own listener
+			a.AdditionalAddresses = b.AdditionalAddresses
+		}
 		if len(b.FilterChains) == 0 || !proto.Equal(a, b) {
 			kept = nil
 		}

@@ -46,6 +46,9 @@ type publisher struct {
 	save      chan xds.State // of capacity 1: the latest good state
 	twins     websocket.Twins
 
+	// gatewayPort is the port that keeps its listener's name in splitGateway, which owns the field.
+	gatewayPort uint32
+
 	// Owned by the Proxy's goroutine.
 	files   *fileSecrets
 	ports   *relocator

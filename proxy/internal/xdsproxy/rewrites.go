@@ -34,6 +34,8 @@ func (p *publisher) rewrites() []Rewrite {
 		rewriteFunc(p.files.apply),
 		// Moves the proxy's own ports. It precedes every rewrite that copies a listener or a cluster.
 		rewriteFunc(p.ports.apply),
+		// Gives each port of an east-west gateway its own listener.
+		rewriteFunc(p.splitGateway),
 		// Opens a gateway's ports over IPv6, and removes gateway addresses without a route, so that Suspects does not probe them.
 		p.cfg.Families,
 		// Leads a hub's parked connections to the agent.
