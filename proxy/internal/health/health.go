@@ -117,6 +117,7 @@ func (h *Monitor) Run(ctx context.Context) error {
 	}
 	timer := time.NewTimer(0)
 	defer timer.Stop()
+	defer h.prober.background.Wait()
 	why := errors.New("the proxy is starting")
 	for {
 		select {
@@ -182,7 +183,7 @@ func (h *Monitor) look(ctx context.Context) error {
 	return nil
 }
 
-// probe asks each port that traffic does not answer for.
+// probe checks each port of the application.
 func (h *Monitor) probe(ctx, limited context.Context) {
 	if len(h.apps) == 0 {
 		return
@@ -199,8 +200,10 @@ func (h *Monitor) probe(ctx, limited context.Context) {
 	var asked sync.WaitGroup
 	for i, a := range h.apps {
 		if n := a.address.Port(); counts[n].flows(h.counted[n]) {
-			continue // lookHit
+			results[i].outcome = h.prober.underTraffic(ctx, a)
+			continue
 		}
+		h.prober.collect(a) // the result of a new probe supersedes it
 		asked.Go(func() { results[i].outcome, results[i].loopback = h.prober.look(ctx, a) })
 	}
 	asked.Wait()

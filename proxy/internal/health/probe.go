@@ -13,6 +13,7 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+	"sync"
 	"syscall"
 	"time"
 
@@ -26,6 +27,10 @@ import (
 
 // probeTimeout is the longest time an application may take to answer a probe.
 const probeTimeout = 500 * time.Millisecond
+
+// busyProbeTimeout replaces it while other requests succeed. A health check often reports a lost database only after a timeout
+// of its own.
+const busyProbeTimeout = time.Minute
 
 // inboundPrefix starts the names of the clusters that are the application.
 const inboundPrefix = "inbound|"
@@ -85,11 +90,13 @@ func spoken(c *clusterv3.Cluster) mesh.Protocol {
 type prober struct {
 	probe  mesh.Probe
 	client http.Client
+	// pending has the results of the background probes, at most one for each port. Monitor.Run owns it.
+	pending    map[app]chan outcome
+	background sync.WaitGroup
 }
 
 func newProber(probe mesh.Probe) *prober {
-	return &prober{probe: probe, client: http.Client{
-		Timeout:       probeTimeout,
+	return &prober{probe: probe, pending: map[app]chan outcome{}, client: http.Client{
 		Transport:     &http.Transport{DisableKeepAlives: true, DialContext: dialApplication}, // no proxy of the environment's
 		CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse },
 	}}
@@ -98,13 +105,46 @@ func newProber(probe mesh.Probe) *prober {
 // asks tells whether the application is asked at all.
 func (p *prober) asks() bool { return p.probe.Kind != mesh.ProbeNone }
 
+func (p *prober) usesHTTP(a app) bool {
+	return p.probe.Kind == mesh.ProbeHTTP && a.protocol == mesh.HTTP
+}
+
+// underTraffic checks a port on which requests succeed. That proves all that a TCP probe would. An HTTP probe runs in the
+// background, because a busy application responds late, and a later call returns its result.
+func (p *prober) underTraffic(ctx context.Context, a app) outcome {
+	if !p.usesHTTP(a) {
+		return lookHit
+	}
+	o := p.collect(a)
+	if p.pending[a] == nil {
+		result := make(chan outcome, 1)
+		p.pending[a] = result
+		p.background.Go(func() { result <- p.get(ctx, a.address, busyProbeTimeout) })
+	}
+	if o == lookSilent {
+		return lookServing
+	}
+	return o
+}
+
+// collect removes and returns the result of a port's background probe, or lookSilent if there is none yet.
+func (p *prober) collect(a app) outcome {
+	select {
+	case o := <-p.pending[a]:
+		delete(p.pending, a)
+		return o
+	default:
+		return lookSilent
+	}
+}
+
 // look asks one port; loopback tells that it is refused but answers on a loopback address.
 func (p *prober) look(ctx context.Context, a app) (o outcome, loopback bool) {
 	switch {
 	case !p.asks():
 		return lookHit, false
-	case p.probe.Kind == mesh.ProbeHTTP && a.protocol == mesh.HTTP:
-		o = p.get(ctx, a.address)
+	case p.usesHTTP(a):
+		o = p.get(ctx, a.address, probeTimeout)
 	default:
 		o = connects(ctx, a.address)
 	}
@@ -137,7 +177,9 @@ func connects(ctx context.Context, addr netip.AddrPort) outcome {
 }
 
 // get asks for the probe's path. Redirects are an answer.
-func (p *prober) get(ctx context.Context, addr netip.AddrPort) outcome {
+func (p *prober) get(ctx context.Context, addr netip.AddrPort, timeout time.Duration) outcome {
+	ctx, cancel := context.WithTimeout(ctx, timeout)
+	defer cancel()
 	req, err := http.NewRequestWithContext(ctx, http.MethodGet, "http://"+addr.String()+p.probe.Path, nil)
 	if err != nil {
 		return lookFailed

@@ -26,6 +26,7 @@ const (
 	lookRefused         // nothing listens
 	lookFailed          // the application answers that it cannot serve, or ends the connection
 	lookSilent          // no answer in time: busy, or stuck
+	lookServing         // no response to the probe yet, but other requests succeed
 )
 
 // readiness decides which ports of the application answer. It is pure: the results of looks go in.
@@ -41,6 +42,7 @@ type portReadiness struct {
 	misses   int
 	up       bool
 	everUp   bool
+	failing  bool // a probe has failed since the last one that succeeded; a timeout is no failure
 	busy     bool // it is not up because of silence
 	loopback bool // something listens there for the pod itself only
 	looks    int  // since it was last up
@@ -67,8 +69,12 @@ func (r *readiness) looked(port uint16, o outcome, loopback bool) {
 	}
 	p.looks++
 	p.loopback = o == lookRefused && loopback
+	p.failing = p.failing || o == lookFailed
+	if o == lookServing && p.failing {
+		return // traffic excuses a late response, but not an error
+	}
 	switch o {
-	case lookHit:
+	case lookHit, lookServing:
 		*p = portReadiness{up: true, everUp: true}
 		return
 	case lookRefused:
@@ -117,6 +123,5 @@ type usage struct {
 	failed uint64 // connections that could not be made
 }
 
-// flows tells whether the application answered since an earlier count, and never failed to: as good as a probe that hit,
-// and better for an application that can hardly keep up.
+// flows tells whether the application answered since an earlier count, and never failed to.
 func (u usage) flows(before usage) bool { return u.done > before.done && u.failed == before.failed }

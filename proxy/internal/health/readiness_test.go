@@ -12,7 +12,7 @@ import (
 func TestReadiness(t *testing.T) {
 	tests := []struct {
 		why   string
-		looks string // of port 8000: h hit, r refused, l refused but on loopback, f failed, s silent
+		looks string // of port 8000: h hit, r refused, l refused but on loopback, f failed, s silent, t silent under traffic
 		stuck bool
 		want  string
 	}{
@@ -28,6 +28,10 @@ func TestReadiness(t *testing.T) {
 		{"ended, then started and busy: it has not answered", "hrsss", false, "8000 down"},
 		{"it says that it cannot serve", "hfff", false, "8000 down"},
 		{"at last silence, after it said so", "hffs", false, "8000 busy"},
+		{"traffic excuses late probes", "htttt", false, "8000 up"},
+		{"traffic ends a busy state", "hssst", false, "8000 up"},
+		{"traffic does not excuse errors", "hftftft", false, "8000 down"},
+		{"one error under traffic is tolerated", "hftttt", false, "8000 up"},
 		{"never answered, by silence", "ssss", false, "8000 down"},
 		{"not yet listening", "rrrr", false, "8000 down"},
 		{"listens later", "rrrrh", false, "8000 up"},
@@ -42,7 +46,7 @@ func TestReadiness(t *testing.T) {
 			var r readiness
 			r.serve([]uint16{8000})
 			for _, look := range test.looks {
-				r.looked(8000, map[rune]outcome{'h': lookHit, 'r': lookRefused, 'l': lookRefused, 'f': lookFailed, 's': lookSilent}[look], look == 'l')
+				r.looked(8000, map[rune]outcome{'h': lookHit, 'r': lookRefused, 'l': lookRefused, 'f': lookFailed, 's': lookSilent, 't': lookServing}[look], look == 'l')
 			}
 			if got := proxytest.Ports(r.report(test.stuck)); got != test.want {
 				t.Errorf("%s: %s, want %s", test.looks, got, test.want)
