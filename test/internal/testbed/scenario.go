@@ -15,6 +15,8 @@ type Scenario struct {
 	// Victims are the replicas that the fault makes unreachable or slow. The first one holds the sessions.
 	Victims []*Pod
 	Fault   Fault
+	// NoSessions omits the long-lived sessions, for which a restarting proxy would wait.
+	NoSessions bool
 }
 
 // Service is an exported service.

@@ -35,7 +35,7 @@ func Main() {
 	var err error
 	switch name, config := os.Getenv(serverEnv), os.Getenv(clientEnv); {
 	case name != "":
-		err = traffic.Serve(context.Background(), "", name)
+		err = traffic.ServeWithFaults(context.Background(), name)
 	case os.Getenv(limitedEnv) != "":
 		err = traffic.ServeLimited(os.Getenv(limitedEnv))
 	case config != "":

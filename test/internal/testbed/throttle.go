@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"strings"
 	"syscall"
@@ -55,14 +56,14 @@ func (b *Bed) throttle(target string) Fault {
 // processes share one CPU quota.
 type processes []*os.Process
 
-func withChildren(pid int) (processes, error) {
+func withChildren(pids ...int) (processes, error) {
 	dirs, err := filepath.Glob("/proc/[0-9]*")
 	if err != nil {
 		return nil, err
 	}
 	var group processes
 	for _, dir := range dirs {
-		if id, _ := strconv.Atoi(filepath.Base(dir)); id == pid || parent(id) == pid {
+		if id, _ := strconv.Atoi(filepath.Base(dir)); slices.Contains(pids, id) || slices.Contains(pids, parent(id)) {
 			process, err := os.FindProcess(id)
 			if err != nil {
 				return nil, err

@@ -25,7 +25,11 @@ type Trial struct {
 func (s Scenario) Begin(tb testing.TB, baseline int) *Trial {
 	tb.Helper()
 	t := &Trial{scenario: s}
-	t.Run = s.Client.Start(tb, traffic.Config{Host: Host(s.Service.Name), Rate: s.Rate, Sessions: traffic.Busy(), Via: s.Victims[0].String()})
+	load := traffic.Config{Host: Host(s.Service.Name), Rate: s.Rate, Via: s.Victims[0].String()}
+	if !s.NoSessions {
+		load.Sessions = traffic.Busy()
+	}
+	t.Run = s.Client.Start(tb, load)
 	t.Await(tb, "a steady load on the preferred replicas", func(rs traffic.Requests) bool {
 		// The first requests wait for connections, which would distort the baseline.
 		rs = rs.Where(func(r traffic.Request) bool {

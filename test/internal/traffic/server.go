@@ -18,6 +18,10 @@ import (
 // Serve runs the application on host, or on every address if host is empty, until ctx ends or a listener fails.
 // The application responds with name, which must not contain spaces. It has no timeouts of its own.
 func Serve(ctx context.Context, host, name string) error {
+	return serve(ctx, host, name, handler(name))
+}
+
+func serve(ctx context.Context, host, name string, requests http.Handler) error {
 	listeners := map[int]net.Listener{}
 	for _, port := range []int{HTTPPort, GRPCPort, TCPPort} {
 		l, err := (&net.ListenConfig{KeepAlive: -1}).Listen(ctx, "tcp", address(host, port))
@@ -27,7 +31,7 @@ func Serve(ctx context.Context, host, name string) error {
 		defer l.Close()
 		listeners[port] = l
 	}
-	web := &http.Server{Handler: handler(name)}
+	web := &http.Server{Handler: requests}
 	rpc := grpc.NewServer()
 	testpb.RegisterTestServiceServer(rpc, echoService{name: name})
 

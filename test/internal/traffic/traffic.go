@@ -36,6 +36,8 @@ type Config struct {
 	Sessions []Session
 	// Via names the server that must hold the sessions, so that they cross the proxy under test. Empty: any.
 	Via string
+	// Burst is opened before the schedule starts. Each connection is reported as a request.
+	Burst Burst
 }
 
 // Event is one report of a running load. Exactly one field is set.
@@ -69,6 +71,8 @@ func Run(ctx context.Context, cfg Config, report func(Event)) error {
 		})
 	}
 	report(Event{Started: true})
+	closeBurst := cfg.Burst.open(cfg.Host, func(r Request) { report(Event{Request: &r}) })
+	defer closeBurst()
 	client := &http.Client{Transport: &http.Transport{DialContext: dial, MaxIdleConnsPerHost: cfg.Rate}}
 	defer client.CloseIdleConnections()
 	url := "http://" + address(cfg.Host, HTTPPort)

@@ -1,0 +1,92 @@
+// Package compare runs the same faults and bursts on several builds, and prints the results side by side: `make compare`.
+// The load and the applications always come from this checkout. No figure fails the run.
+package compare
+
+import (
+	"bytes"
+	"flag"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"regexp"
+	"strings"
+	"testing"
+	"time"
+
+	"isthmus.dev/isthmus/internal/locate"
+	"isthmus.dev/isthmus/test/internal/testbed"
+)
+
+var (
+	oldCommits = flag.String("old", "", "the commits to measure before this checkout's build, separated by spaces")
+	rowPattern = flag.String("rows", "", "run only the rows that match this regular expression")
+)
+
+const root = "../../.."
+
+func TestMain(m *testing.M) {
+	testbed.Main()
+	os.Exit(m.Run())
+}
+
+// build is a directory of binaries.
+type build struct{ name, bin string }
+
+func BenchmarkCompare(b *testing.B) {
+	selected, err := regexp.Compile(*rowPattern)
+	if err != nil {
+		b.Fatalf("ROWS: %v", err)
+	}
+	if os.Getenv(locate.EnvoyEnv) == "" {
+		b.Setenv(locate.EnvoyEnv, filepath.Join(root, ".tools/envoy"))
+	}
+	var builds []build
+	for name := range strings.FieldsSeq(*oldCommits) {
+		// Builds are cached by this name, so it must not be one that moves, like a branch.
+		commit := run(b, "git", "rev-parse", "--verify", "--short=8", name+"^{commit}")
+		builds = append(builds, build{name, run(b, filepath.Join(root, "hack/compat/build.sh"), commit)})
+	}
+	var results table
+	for _, one := range append(builds, build{"current", filepath.Join(root, "bin")}) {
+		b.Run(one.name, func(b *testing.B) { one.measure(b, selected, &results) })
+	}
+	if len(results) == 0 && !b.Failed() {
+		b.Fatalf("no row matches ROWS=%s; CONTRIBUTING.md lists the rows", selected)
+	}
+	if err := results.write(os.Stdout); err != nil {
+		b.Fatal(err)
+	}
+}
+
+// measure plays the selected rows in a demo of the build.
+func (one build) measure(b *testing.B, selected *regexp.Regexp, results *table) {
+	isthmus, dir := filepath.Join(one.bin, "isthmus"), filepath.Join(b.TempDir(), "demo")
+	b.Cleanup(func() { run(b, isthmus, "demo", "down", "--dir", dir) })
+	run(b, isthmus, "demo", "up", "--detach", "--dir", dir, "--clusters", "3", "--no-app")
+	bed := testbed.New(b, dir)
+	for _, r := range rows(b, testbed.NewMesh(b, dir, rate)) {
+		if !selected.MatchString(r.Name) {
+			continue
+		}
+		result := result{row: r.Name, build: one.name}
+		result.finished = b.Run(r.Name, func(b *testing.B) {
+			r.play(b, bed, &result)
+			b.ReportMetric(b.Elapsed().Round(time.Second).Seconds(), "s")
+			b.ReportMetric(0, "ns/op")
+		})
+		*results = append(*results, result)
+	}
+}
+
+// run returns the output of a command that must succeed.
+func run(b *testing.B, program string, args ...string) string {
+	b.Helper()
+	var stderr bytes.Buffer
+	cmd := exec.Command(program, args...)
+	cmd.Stderr = &stderr
+	out, err := cmd.Output()
+	if err != nil {
+		b.Fatalf("%s: %v\n%s%s", cmd, err, out, &stderr)
+	}
+	return strings.TrimSpace(string(out))
+}
