@@ -24,7 +24,7 @@ RACE := ./discovery/etcd/... ./controlplane/world/... ./controlplane/allocate/co
 RACE_SHORT := ./federation/tunnel/... ./federation/gossip/... ./federation/streams/... ./xds/... ./proxy/dns/... ./proxy/internal/ondemand \
 	./proxy/internal/relay ./controlplane/world ./controlplane/xdsserver ./controlplane/proxies ./controlplane/allocate/commit
 # The end-to-end tests that take minutes each. make test-all runs them.
-LONG := ^Test(Rules|FailoverOfEveryCall|Dashboard|DashboardExplainsIncidents|Guides|Rotation|ChangeUnderLoad|StandsStill|Upgrade|RotationGoesOn|LongTCP|Collector|CollectorTakes|Databases|SlowPeerLosesNothing|RollingRestartFailsNoRequest|SlowPostOutlastsDefaultTimers|BackupAndRestore|SessionsSurviveIdleLimit|ShopUnderFaults|SilentPeerIsAvoidedButNotCut|ObjectThatEnvoyRejectsFailsAlone|GlobalNames|ClusterDrain|Flood|WebSockets|EnvoyStillHasBugs|Books|CorporateCA|UpgradeConstrainsCorporateCA|LongAbsenceOfTheAuthority|RestoredAuthorityDeniesMembersUntilConfirmed|TransferBesideAnOlderRelease|SharedDashboard|HealthReportsDenialsAndCauses|SuggestedPolicyAdmitsObservedClients|FortyControlPlanes|OlderMembersWorkInEachMode|IPv6AtGateways|TunnelSurvivesFaults|ClusterBehindNAT)$$
+LONG := ^Test(Rules|FailoverOfEveryCall|Dashboard|DashboardExplainsIncidents|Guides|Rotation|ChangeUnderLoad|StandsStill|Upgrade|RotationGoesOn|LongTCP|Collector|CollectorTakes|Databases|SlowPeerLosesNothing|RollingRestartFailsNoRequest|SlowPostOutlastsDefaultTimers|BackupAndRestore|SessionsSurviveIdleLimit|ShopUnderFaults|SilentPeerIsAvoidedButNotCut|ObjectThatEnvoyRejectsFailsAlone|GlobalNames|ClusterDrain|Flood|WebSockets|WebSocketBursts|EnvoyStillHasBugs|Books|CorporateCA|UpgradeConstrainsCorporateCA|LongAbsenceOfTheAuthority|RestoredAuthorityDeniesMembersUntilConfirmed|TransferBesideAnOlderRelease|SharedDashboard|HealthReportsDenialsAndCauses|SuggestedPolicyAdmitsObservedClients|FortyControlPlanes|OlderMembersWorkInEachMode|IPv6AtGateways|TunnelSurvivesFaults|ClusterBehindNAT)$$
 UNIT = $(shell go list ./... | grep -v -e /test/e2e -e /test/spire -e /test/release -e /test/machines -e /test/replicas -e /test/networks -e /test/rootkey -e /test/verifiers -e '/test/scenarios$$')
 # The packages of UNIT whose tests start real servers or whole control planes, or simulate a federation. make test-integration runs them.
 INTEGRATION := federation/peers controlplane/translate test/meshtest controlplane/translate/build controlplane/app proxy/agent \
@@ -303,3 +303,4 @@ clean: ## remove what was built and fetched
 include hack/kube/kube.mk
 include hack/release/release.mk
 include test/scenarios/scenarios.mk
+include test/bench/compare/compare.mk

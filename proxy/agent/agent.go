@@ -44,6 +44,7 @@ import (
 	"isthmus.dev/isthmus/proxy/internal/sourcelimit"
 	"isthmus.dev/isthmus/proxy/internal/suspect"
 	"isthmus.dev/isthmus/proxy/internal/telemetry"
+	"isthmus.dev/isthmus/proxy/internal/upstreamlimit"
 	"isthmus.dev/isthmus/proxy/internal/xdsproxy"
 	"isthmus.dev/isthmus/proxy/spiffe"
 	"isthmus.dev/isthmus/trust/store"
@@ -155,6 +156,7 @@ func (a *Agent) wire() error {
 		Kind: cfg.Kind, StateDir: cfg.StateDir, Identity: a.identity, Envoy: a.envoy, Suspects: a.suspects, Secrets: a.wireSecrets(state), Log: cfg.Log,
 		PortOffset: cfg.PortOffset, Demand: a.wireLoader(), Names: cfg.Names, Subscribers: []func(xds.State){updateIPv6, a.updateExternal, a.application.SetBundles, a.telemetry.Apply},
 		DeadPorts: a.deadPorts, Loopback: a.wireLoopback(), Uplink: link, Families: a.families, Tunnels: a.tunnels,
+		Upstreams: upstreamlimit.New(a.envoy.Spare),
 	})
 	a.health = health.New(health.Config{
 		Kind: cfg.Kind, Probe: cfg.Probe, Kubelet: cfg.Kubelet != "", Envoy: a.envoy.Admin, XDS: a.xds, Loads: a.loader, InUse: a.application.InUse, Log: cfg.Log,

@@ -48,9 +48,8 @@ func most(kind mesh.ProxyKind) uint64 {
 func WantedDescriptors(kind mesh.ProxyKind) uint64 { return 2*most(kind) + reserved(kind) }
 
 // Limits bound the connections of one Envoy. An Envoy that gets no descriptor for a connection of its own ends in a
-// segmentation fault (1.40; docs/design/routing.md#connection-limits), so what others open must never use up what it needs: each connection it
-// accepts has one of its own behind it at most, and the limit is half of what there is. Requests of HTTP/2 that reach the
-// application over HTTP/1.1 may take more; only members get that far.
+// segmentation fault (1.40; docs/design/routing.md#connection-limits), so what others open must never use up what it needs: it accepts
+// connections up to half of the descriptors. proxy/internal/upstreamlimit keeps upstream connections within the rest.
 type Limits struct {
 	// Connections accepted, over all listeners but the admin's.
 	Connections uint64

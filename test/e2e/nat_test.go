@@ -87,6 +87,7 @@ func TestClusterBehindNAT(t *testing.T) {
 		run.Stop(t)
 	}
 	servedBy("west/till-1")
+	d.apply(t, "north", poolRule("files", dedicatedPool))
 	keepsCloses(t, nat)
 	bothBehindNAT(t, d, nat, client)
 

@@ -116,13 +116,17 @@ func readFeeds(t *testing.T, host string, size int, dial func() (net.Conn, error
 // strictOutliers would eject every endpoint for an hour if two closes counted as failures.
 const strictOutliers = "outlierDetection: {consecutive5xxErrors: 2, baseEjectionTime: 1h, maxEjectionPercent: 100}"
 
+// dedicatedPool gives each WebSocket its own connection between proxies.
+const dedicatedPool = "connectionPool: {http: {h2UpgradePolicy: DO_NOT_UPGRADE}}"
+
 func webSocketObjects() (west, east string) {
 	object := func(kind, name, spec string) string {
 		const format = "---\n{apiVersion: networking.istio.io/v1, kind: %s, metadata: {name: %s, namespace: shop}, spec: %s}\n"
 		return fmt.Sprintf(format, kind, name, spec)
 	}
 	rule := func(name, host, rest string) string {
-		return object("DestinationRule", name, fmt.Sprintf("{host: %q, exportTo: [.], trafficPolicy: {%s}%s}", host, strictOutliers, rest))
+		const spec = "{host: %q, exportTo: [., isthmus-system], trafficPolicy: {%s, %s}%s}"
+		return object("DestinationRule", name, fmt.Sprintf(spec, host, strictOutliers, dedicatedPool, rest))
 	}
 	const declared = "{name: http, port: 8000}"
 	west = exportedService("feed", declared) + exportedService("split", declared) + exportedService("undeclared", "{port: 8001}") +
@@ -143,7 +147,7 @@ func webSocketObjects() (west, east string) {
 }
 
 // TestWebSockets lets servers close right after their last message, on every kind of path. Slow clients must get all messages,
-// and the server must stay in use. The first WebSocket of each path finds no control plane.
+// and the server must stay in use. The first WebSocket of each path finds no control plane. All have dedicated connections.
 func TestWebSockets(t *testing.T) {
 	t.Parallel()
 	d := up(t, "--clusters", "2", "--no-app", "--dns-upstream", fmt.Sprintf("%s:%d", outsideAddress, outsideNames))

@@ -13,7 +13,13 @@ type known struct {
 	applies func(v oracle.Violation, e oracle.Expectation) bool
 }
 
-var knownFailures []known
+var knownFailures = []known{
+	// Envoy takes a server's close of a WebSocket for a reset. On a shared connection, that discards the bytes in flight.
+	{
+		[]oracle.Law{oracle.Available, oracle.Harmless, oracle.Brief, oracle.Voluntary},
+		func(v oracle.Violation, _ oracle.Expectation) bool { return v.Flow.Abrupt },
+	},
+}
 
 func isKnown(v oracle.Violation) bool {
 	var e oracle.Expectation

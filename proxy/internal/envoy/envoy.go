@@ -100,6 +100,8 @@ type Supervisor struct {
 	Admin   *Admin
 	Runtime *Runtime
 	Limits  bootstrap.Limits
+	// Spare is the number of file descriptors for upstream connections.
+	Spare uint64
 
 	cfg    Config
 	config string       // path
@@ -131,7 +133,8 @@ func New(cfg Config) (*Supervisor, error) {
 	}
 	e := &Supervisor{
 		Admin: NewAdmin(cfg.Bootstrap.AdminSocket), Runtime: &Runtime{}, Limits: limits,
-		cfg: cfg, config: filepath.Join(cfg.StateDir, bootstrapFile), known: make(chan *corev3.BuildVersion, 1),
+		Spare: limits.Connections + descriptors - min(descriptors, bootstrap.WantedDescriptors(cfg.Bootstrap.Kind)),
+		cfg:   cfg, config: filepath.Join(cfg.StateDir, bootstrapFile), known: make(chan *corev3.BuildVersion, 1),
 	}
 	if err := os.WriteFile(e.config, text, 0o600); err != nil {
 		return nil, fmt.Errorf("write envoy's bootstrap: %w", err)

@@ -104,7 +104,7 @@ func (s *sidecar) startMesh(t *testing.T) {
 		s.west.Run(meshtest.Instance{Namespace: "shop", Name: service + "-1", Service: service, Export: true})
 	}
 	// An exporter's own connection pool needs an Envoy cluster for each exporter.
-	s.west.Apply(destinationRule("ratings", "connectionPool: {tcp: {maxConnections: 7}}"))
+	s.west.Apply(destinationRule("ratings", "connectionPool: {tcp: {maxConnections: 7}, http: {h2UpgradePolicy: DO_NOT_UPGRADE}}"))
 	s.east.Apply(string(proxytest.Must(os.ReadFile("testdata/contract.yaml"))(t)))
 	s.east.Run(meshtest.Instance{Namespace: "shop", Name: "ledger-1", Address: ledgerPod, Labels: map[string]string{"app": "ledger"}})
 	s.east.Register(meshtest.Instance{Namespace: "shop", Name: "client-1", Labels: map[string]string{"app": "client"}})

@@ -51,6 +51,7 @@ func TestRewritesUnderstandTheTranslator(t *testing.T) {
 		{"suspect hears of failed attempts", hearsOfFailedAttempts},
 		{"suspect steers away", steersAway},
 		{"websocket makes twins that servers accept", makesTwins},
+		{"upstreamlimit finds gateways and applications", limitsUpstreams},
 		{"jointags joins the tags of requests", joinsTags},
 		{"priority pads", padsPriorities},
 	} {

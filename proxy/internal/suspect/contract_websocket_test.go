@@ -42,14 +42,22 @@ func makesTwins(t *testing.T, s *sidecar) {
 	if len(clients) <= len(request.Subscribe) {
 		t.Errorf("%d twins for %q, want more: one of those has parts", len(clients), request.Subscribe)
 	}
+	dedicated := 0
 	for _, twin := range clients {
-		for _, client := range within[*tlsv3.UpstreamTlsContext](twin) {
+		want := []string{"isthmus", "h2"}
+		if strings.Contains(twin.Name, ratingsHost) && strings.HasSuffix(twin.Name, "west") { // that exporter sets DO_NOT_UPGRADE
 			// A gateway goes by the first protocol, and a server of an earlier release needs the last.
-			want := []string{"isthmus-http", selected[0], "h2"}
+			want = []string{"isthmus-http", selected[0], "h2"}
+			dedicated++
+		}
+		for _, client := range within[*tlsv3.UpstreamTlsContext](twin) {
 			if got := client.CommonTlsContext.AlpnProtocols; !slices.Equal(got, want) {
 				t.Errorf("%s offers %q, want %q", twin.Name, got, want)
 			}
 		}
+	}
+	if dedicated == 0 {
+		t.Error("no twin follows the exported DestinationRule")
 	}
 }
 

@@ -28,6 +28,9 @@ const (
 
 const httpOptions = "envoy.extensions.upstreams.http.v3.HttpProtocolOptions"
 
+// dedicatedMark is the metadata that package config gives a cluster for h2UpgradePolicy DO_NOT_UPGRADE.
+const dedicatedMark = "isthmus.dedicated_websockets"
+
 // twinCluster makes the twin of a cluster. The two share their statistics.
 func twinCluster(_ xds.State, r xds.Resource) (d derivation, err error) {
 	c := &clusterv3.Cluster{}
@@ -48,8 +51,10 @@ func twinCluster(_ xds.State, r xds.Resource) (d derivation, err error) {
 			aggregate.Clusters[i] = twinPrefix + part
 		}
 		err = repack(config, aggregate)
-	} else {
+	} else if _, dedicated := c.GetMetadata().GetFilterMetadata()[dedicatedMark]; dedicated {
 		err = preferHTTP1(c)
+	} else {
+		liftPendingLimit(c)
 	}
 	if err != nil {
 		return d, err
@@ -57,6 +62,28 @@ func twinCluster(_ xds.State, r xds.Resource) (d derivation, err error) {
 	d.result, err = xds.New(c.Name, c)
 	d.result.Composite = d.parts != nil
 	return d, err
+}
+
+// liftPendingLimit lets any number of handshakes wait for a shared connection, unless connections are limited. Other requests
+// keep the original's connections open, but a burst of WebSockets usually finds the twin without one.
+func liftPendingLimit(c *clusterv3.Cluster) {
+	if !multiplexes(c.TransportSocket, &tlsv3.UpstreamTlsContext{}) {
+		return
+	}
+	for _, limits := range c.GetCircuitBreakers().GetThresholds() {
+		if limits.MaxConnections.GetValue() == math.MaxUint32 {
+			limits.MaxPendingRequests = wrapperspb.UInt32(math.MaxUint32)
+		}
+	}
+}
+
+// multiplexes decodes a socket into context, and reports whether it offers HTTP/2 to other proxies.
+func multiplexes(socket *corev3.TransportSocket, context *tlsv3.UpstreamTlsContext) bool {
+	if socket.GetTypedConfig().UnmarshalTo(context) != nil {
+		return false
+	}
+	offered := context.GetCommonTlsContext().GetAlpnProtocols()
+	return slices.Contains(offered, "h2") && offered[0] == alpnMesh
 }
 
 // preferHTTP1 changes a cluster that offers HTTP/2 to other proxies. Any other already speaks what its applications need.
@@ -67,13 +94,7 @@ func preferHTTP1(c *clusterv3.Cluster) error {
 	}
 	contexts := make([]tlsv3.UpstreamTlsContext, len(sockets))
 	for i, socket := range sockets {
-		if !socket.GetTypedConfig().MessageIs(&contexts[i]) {
-			return nil
-		}
-		if err := socket.GetTypedConfig().UnmarshalTo(&contexts[i]); err != nil {
-			return err
-		}
-		if offered := contexts[i].GetCommonTlsContext().GetAlpnProtocols(); !slices.Contains(offered, "h2") || offered[0] != alpnMesh {
+		if !multiplexes(socket, &contexts[i]) {
 			return nil
 		}
 	}

@@ -55,6 +55,8 @@ func (p *publisher) rewrites() []Rewrite {
 		p.cfg.Secrets,
 		// Gives WebSockets their own routes and clusters. It follows every rewrite of what it copies.
 		&p.twins,
+		// Limits upstream connections to the file descriptors. It follows every rewrite that adds a cluster.
+		p.cfg.Upstreams,
 		// Joins the tags of request metrics, which saves Envoy CPU.
 		&p.tags,
 		// Keeps clusters from losing priorities. It is last, because the others may remove endpoints.

@@ -59,7 +59,7 @@ type Config struct {
 	// Suspects, DeadPorts and Secrets may be nil. rewrites.go has their purposes and their order.
 	Suspects, DeadPorts, Secrets Overlay
 	Demand                       Demand  // nil: the proxy requests every host
-	Loopback, Tunnels            Rewrite // may be nil
+	Loopback, Tunnels, Upstreams Rewrite // may be nil
 	// Families adapts listeners and gateway addresses to the proxy's IP families. It may be nil.
 	Families Overlay
 	// PortOffset, at most MaxPortOffset, is added to the ports of a sidecar's two listeners and of the agent's resolver.

@@ -38,7 +38,7 @@ func (r *runner) try(change scenario.Neutral) error {
 		ejects := func(o scenario.Flow) bool {
 			return o.From == f.From && o.Port == f.Port && o.Doomed() && outliers
 		}
-		return f.Kind != traffic.CallSend && !f.Doomed() && !slices.ContainsFunc(r.state.Flows, ejects)
+		return f.Kind != traffic.CallSend && !f.Doomed() && !f.Abrupt && !slices.ContainsFunc(r.state.Flows, ejects)
 	})
 	var without, with map[string]sample
 	for n := 0; n < neutralTries && len(flows) > 0; n++ {

@@ -1,0 +1,92 @@
+// Package upstreamlimit lowers the circuit breakers of Envoy's clusters to what its file descriptors allow.
+//
+// Envoy crashes if it gets no descriptor for an upstream connection. Its limit on accepted connections does not prevent that:
+// each HTTP/2 stream can need an HTTP/1.1 connection, and an abandoned attempt keeps its connection to a stalled east-west
+// gateway. Envoy has no limit across clusters. See docs/design/routing.md#connection-limits.
+package upstreamlimit
+
+import (
+	"strings"
+
+	clusterv3 "github.com/envoyproxy/go-control-plane/envoy/config/cluster/v3"
+	httpv3 "github.com/envoyproxy/go-control-plane/envoy/extensions/upstreams/http/v3"
+	"google.golang.org/protobuf/types/known/wrapperspb"
+
+	"isthmus.dev/isthmus/xds"
+)
+
+const (
+	httpOptions = "envoy.extensions.upstreams.http.v3.HttpProtocolOptions"
+	// gatewayPrefix starts the names of the clusters of other members' east-west gateways.
+	gatewayPrefix = "gateway|"
+	// manyStreams on each connection make a limit needless. That spares most clusters a copy.
+	manyStreams = 100
+	// slack connections stay idle at the limit. Envoy rejects an excess request only once it has a connection for it.
+	slack = 16
+)
+
+// Limiter rewrites clusters. It is not safe for concurrent use.
+type Limiter struct {
+	descriptors uint64
+	version     string // of the clusters that limited was made from
+	limited     []xds.Resource
+	// byOriginal has the result of limit for each cluster, by the version of the original.
+	byOriginal map[string]xds.Resource
+}
+
+// New returns a Limiter for an Envoy that has so many descriptors for upstream connections.
+func New(descriptors uint64) *Limiter { return &Limiter{descriptors: descriptors} }
+
+// Apply returns the configuration that Envoy should get in place of state.
+func (l *Limiter) Apply(state xds.State) xds.State {
+	if version := state.Version(xds.ClusterType); version != l.version {
+		before := l.byOriginal
+		l.version, l.limited, l.byOriginal = version, nil, make(map[string]xds.Resource, len(before))
+		for r := range state.All(xds.ClusterType) {
+			limited, known := before[r.Version]
+			if !known {
+				limited = l.limit(r)
+			}
+			l.byOriginal[r.Version] = limited
+			if limited.Version != r.Version {
+				l.limited = append(l.limited, limited)
+			}
+		}
+	}
+	return state.Apply(xds.ClusterType, l.limited, nil)
+}
+
+// limit returns an invalid cluster unchanged, for Envoy to reject.
+func (l *Limiter) limit(r xds.Resource) xds.Resource {
+	c, options := &clusterv3.Cluster{}, &httpv3.HttpProtocolOptions{}
+	if r.Composite || r.Body.UnmarshalTo(c) != nil || c.CircuitBreakers == nil {
+		return r
+	}
+	_ = c.TypedExtensionProtocolOptions[httpOptions].UnmarshalTo(options) // a TCP cluster has none
+	most, singleUse := l.descriptors, options.GetCommonHttpProtocolOptions().GetMaxRequestsPerConnection().GetValue() == 1
+	switch {
+	case strings.HasPrefix(r.Name, gatewayPrefix):
+		most /= 2 // a stalled gateway keeps its connections while their requests fail over
+	case singleUse:
+		most = most/2 - most/16 // other hosts must still reach the same gateway
+	case options.GetExplicitHttpConfig().GetHttp2ProtocolOptions().GetMaxConcurrentStreams().GetValue() >= manyStreams:
+		return r
+	}
+	for _, limits := range c.CircuitBreakers.Thresholds {
+		lower(limits.MaxConnections, most+slack)
+		if singleUse || options.GetExplicitHttpConfig().GetHttpProtocolOptions() != nil {
+			lower(limits.MaxRequests, most)
+		}
+	}
+	limited, err := xds.New(r.Name, c)
+	if err != nil {
+		return r
+	}
+	return limited
+}
+
+func lower(limit *wrapperspb.UInt32Value, most uint64) {
+	if uint64(limit.GetValue()) > most {
+		limit.Value = uint32(most)
+	}
+}
