@@ -28,6 +28,7 @@ func TestEnvoyStillHasBugs(t *testing.T) {
 		"inspector-parser":      inspectorClosesLongLines,
 		"internal-reset":        truncatesBehindInternalListener,
 		"close-notify":          losesCloseNotify,
+		"tls-truncation":        acceptsTruncatedTLS,
 		"websocket-close":       resetsClosedWebSockets,
 		"priority-crash":        crashesOnLostPriority,
 		"descriptor-crash":      crashesWithoutDescriptors,
@@ -122,6 +123,17 @@ func losesCloseNotify(t *testing.T) bool {
 		}
 	}
 	return false
+}
+
+// The server's TCP connection ends without a close_notify, as when a gateway on the path exits.
+func acceptsTruncatedTLS(t *testing.T) bool {
+	certified := httptest.NewTLSServer(nil)
+	t.Cleanup(certified.Close)
+	server := serve(t, func(c net.Conn) { _, _ = io.WriteString(tls.Server(c, certified.TLS), "part") })
+	secure := "transport_socket: " + extension("tls", "transport_sockets.tls.v3.UpstreamTlsContext", "")
+	e := start(t, config{front: tcpProxy("server"), clusters: cluster("server", socket(server), secure)})
+	text, err := io.ReadAll(e.dial())
+	return err == nil && string(text) == "part"
 }
 
 func resetsClosedWebSockets(t *testing.T) bool {
