@@ -6,6 +6,7 @@ import (
 	rbacv3 "github.com/envoyproxy/go-control-plane/envoy/config/rbac/v3"
 	security "istio.io/api/security/v1beta1"
 
+	"isthmus.dev/isthmus/internal/guard"
 	"isthmus.dev/isthmus/mesh"
 	"isthmus.dev/isthmus/rule"
 )
@@ -86,7 +87,7 @@ func lowerAuthorizationPolicy(m *maker, spec *security.AuthorizationPolicy) *rul
 	for i, r := range spec.Rules {
 		a.Rules = append(a.Rules, p.calls(r, "spec", "rules", i))
 	}
-	a.SNI = p.sni
+	a.SNI, a.Denied = p.sni, p.denied
 	if len(spec.Rules) == 0 && a.Effect != rule.Admit {
 		m.info(mesh.CodeNoRule, []any{"spec"}, "the policy has no rules, so it matches no traffic and has no effect")("add rules; an empty rule, {}, matches all traffic")
 	}
@@ -97,6 +98,7 @@ func lowerAuthorizationPolicy(m *maker, spec *security.AuthorizationPolicy) *rul
 // policy lowers the rules of one object.
 type policy struct {
 	*maker
+	denied []guard.List
 	effect rule.Effect
 	sni    bool
 	// ignored are the paths of conditions that already have a warning.
@@ -299,6 +301,9 @@ func (p *policy) one(c condition, values []string, not bool, at []any) piece {
 			x.who = &rbacv3.Principal{Identifier: &rbacv3.Principal_NotId{NotId: x.who}}
 		}
 	default:
+		if wide && len(what) > 0 && (what[0].GetDestinationPort() != 0 || what[0].GetHeader().GetName() == ":authority") {
+			p.denied = append(p.denied, guard.List{Path: p.path(at...), Hosts: what[0].GetHeader() != nil, Values: values})
+		}
 		x.what = &rbacv3.Permission{Rule: &rbacv3.Permission_OrRules{OrRules: &rbacv3.Permission_Set{Rules: what}}}
 		if not {
 			x.what = &rbacv3.Permission{Rule: &rbacv3.Permission_NotRule{NotRule: x.what}}

@@ -15,6 +15,7 @@ import (
 var clientTLSFields = []field{
 	{path: "tls.mode", values: []string{"DISABLE", "SIMPLE", "MUTUAL", "ISTIO_MUTUAL"}, standard: "ISTIO_MUTUAL between sidecars", producer: allow,
 		note: "DISABLE sends plaintext, and SIMPLE and MUTUAL originate TLS to the application. For a mesh service they replace mTLS, so its pods must have no sidecar or accept plaintext on that port. " +
+			"With an explicit ISTIO_MUTUAL, servers without a sidecar [get no traffic](../security.md#strict-guards). " +
 			"An `http` route can lead to a port named `https` if the client originates TLS. Traffic to a `clusterset.local` name always uses mTLS.", test: "config TestClientTLS"},
 	{path: "tls.credentialName", producer: leave, note: "A secret in the selected workloads' namespace, for example one created with `isthmus secret create tls NAME -n NAMESPACE`. It holds " +
 		"the client certificate for MUTUAL and, with `--ca`, the CAs that verify the server. Requires `workloadSelector`: " +

@@ -71,11 +71,7 @@ func within(root, own *istio.HTTPRoute, namespace string) *istio.HTTPRoute {
 	} else if len(root.Match) == 0 {
 		out.Match = own.Match
 	}
-	if root.Name != "" && own.Name != "" {
-		out.Name = root.Name + "-" + own.Name
-	} else if own.Name == "" {
-		out.Name = root.Name
-	}
+	out.Name = delegatedName(root.Name, own.Name)
 	root = proto.CloneOf(root)
 	for _, d := range append([]*istio.Destination{root.Mirror}, destinations(root.Mirrors)...) {
 		if d != nil && !strings.Contains(d.Host, ".") {
@@ -98,6 +94,14 @@ func within(root, own *istio.HTTPRoute, namespace string) *istio.HTTPRoute {
 		return true
 	})
 	return out
+}
+
+// delegatedName joins the names of two routes or two matches, as Istio does.
+func delegatedName(root, own string) string {
+	if root != "" && own != "" {
+		return root + "-" + own
+	}
+	return root + own
 }
 
 func destinations(all []*istio.HTTPMirrorPolicy) []*istio.Destination {
@@ -139,6 +143,7 @@ func both(root, own *istio.HTTPMatchRequest) *istio.HTTPMatchRequest {
 		}
 		return true
 	})
+	out.Name = delegatedName(root.Name, own.Name)
 	out.IgnoreUriCase = root.IgnoreUriCase || own.IgnoreUriCase
 	if !fits {
 		return nil

@@ -63,8 +63,8 @@ var envoyFilterFields = fieldTable([]field{
 		test: "config TestEnvoyFilterCompiles"},
 	{path: "vhost.name", note: "A gateway's `HOST:PORT`, or a sidecar's inbound name.", test: envoyFilterTest},
 	{path: "vhost.domainName", note: "A host at a gateway.", test: "config TestEnvoyFilterCompiles"},
-	{path: "vhost.route.name", note: "The `name` of a VirtualService's route or an HTTPRoute's rule. A sidecar has the route `default`.",
-		test: envoyFilterTest},
+	{path: "vhost.route.name", test: envoyFilterTest,
+		note: "The [name](#hosts-and-routes) of a VirtualService's route or an HTTPRoute's rule. A sidecar has the route `default`."},
 	{path: "vhost.route.action", standard: "ANY", test: "config TestEnvoyFilterCompiles"},
 }))
 
@@ -116,6 +116,10 @@ var insertions = []istio.EnvoyFilter_Patch_Operation{
 	istio.EnvoyFilter_Patch_INSERT_BEFORE, istio.EnvoyFilter_Patch_INSERT_AFTER,
 }
 
+func (p *envoyPatch) id() envoyfilter.Patch {
+	return envoyfilter.Patch{Object: p.item.ID().String(), Path: p.path(p.at...)}
+}
+
 func (p *envoyPatch) compile() {
 	p.readMatch()
 	applyTo, operation := p.in.ApplyTo, p.in.GetPatch().GetOperation()
@@ -146,6 +150,7 @@ func (p *envoyPatch) readMatch() {
 	m.Port = cmp.Or(listener.GetPortNumber(), listener.GetFilterChain().GetDestinationPort(), routes.GetPortNumber())
 	m.SNI, m.Gateway, m.PortName = listener.GetFilterChain().GetSni(), routes.GetGateway(), routes.GetPortName()
 	m.Host, m.Route = routes.GetVhost().GetDomainName(), routes.GetVhost().GetRoute().GetName()
+	m.AnyDomain = m.Host != "" && routes.GetVhost().GetName() == ""
 	if action := routes.GetVhost().GetRoute().GetAction(); action != istio.EnvoyFilter_RouteConfigurationMatch_RouteMatch_ANY {
 		m.Action = action.String()
 	}

@@ -49,7 +49,7 @@ func TestEnvoyFilterCompiles(t *testing.T) {
 		"routeConfiguration: {name: https.443.tls.public.shop}":        {Gateways: true, Port: 443, PortName: "tls", Gateway: "shop/public"},
 		"routeConfiguration: {vhost: {name: 'inbound|http|9080'}}":     {Sidecars: true, Port: 9080},
 		"routeConfiguration: {vhost: {name: 'shop.example:443'}}":      {Gateways: true, Port: 443, Host: "shop.example"},
-		"routeConfiguration: {vhost: {domainName: shop.example}}":      {Gateways: true, Sidecars: true, Host: "shop.example"},
+		"routeConfiguration: {vhost: {domainName: shop.example}}":      {Gateways: true, Sidecars: true, Host: "shop.example", AnyDomain: true},
 		"routeConfiguration: {vhost: {route: {action: REDIRECT}}}":     {Gateways: true, Sidecars: true, Action: "REDIRECT"},
 		"routeConfiguration: {vhost: {route: {name: r, action: ANY}}}": {Gateways: true, Sidecars: true, Route: "r"},
 	} {

@@ -50,7 +50,7 @@ func (p *envoyPatch) httpFilter() {
 	if config == nil {
 		return
 	}
-	f := envoyfilter.Filter{Match: p.match, Path: p.path(p.at...), Name: filterName(in.Name), Disabled: in.Disabled}
+	f := envoyfilter.Filter{Match: p.match, Patch: p.id(), Name: filterName(in.Name), Disabled: in.Disabled}
 	f.Kind = envoyfilter.Kind(proto.MessageName(config).Parent().Parent().Name())
 	f.Config = encodedMessage(p.filterConfig(config, at))
 	anchor := filterName(p.in.GetMatch().GetListener().GetFilterChain().GetFilter().GetSubFilter().GetName())
@@ -210,17 +210,32 @@ func (p *envoyPatch) routeSettings(level envoyfilter.Level) {
 	case *routev3.Route:
 		actions = in.GetRoute().GetRateLimits()
 	}
-	disables := map[string]bool{}
+	route := envoyfilter.Route{Match: p.match, Patch: p.id(), Level: level, Disables: map[string]bool{}}
 	for _, name := range slices.Sorted(maps.Keys(in.GetTypedPerFilterConfig())) {
 		config, disabled := p.perRoute(in.GetTypedPerFilterConfig()[name], p.value.at("typed_per_filter_config", name), &actions, true)
-		if disables[filterName(name)] = disabled; config != nil {
+		if !disabled && !turnsOff(config) {
+			route.Enables = append(route.Enables, filterName(name))
+		}
+		if route.Disables[filterName(name)] = disabled; config != nil {
 			out.TypedPerFilterConfig[envoyfilter.Prefix+filterName(name)] = config
 		}
 	}
 	if len(actions) > 0 {
 		p.outsideSubset(p.value, "rate_limits without the settings of a local_ratelimit filter in the same patch")
 	}
-	p.out.Routes = append(p.out.Routes, envoyfilter.Route{Match: p.match, Level: level, Fields: part(out), Disables: disables})
+	route.Fields = part(out)
+	p.out.Routes = append(p.out.Routes, route)
+}
+
+// turnsOff reports whether a route's settings, which may be nil, disable their filter.
+func turnsOff(config *anypb.Any) bool {
+	switch m, _ := config.UnmarshalNew(); m := m.(type) { // it fails only for nil
+	case interface{ GetDisabled() bool }:
+		return m.GetDisabled()
+	case *localv3.LocalRateLimit:
+		return m.GetFilterEnabled().GetDefaultValue().GetNumerator() == 0 || m.GetFilterEnforced().GetDefaultValue().GetNumerator() == 0
+	}
+	return false
 }
 
 // perRoute compiles a route's settings for one filter, and unwraps a FilterConfig. A local rate limit takes the actions.

@@ -19,7 +19,7 @@ const maxSources = 64
 
 // matchFields are the conditions of a VirtualService's HTTP rules.
 var matchFields = []field{
-	{path: "spec.http.match.name", producer: allow, note: "Informational.", test: "config testdata/matches.txtar"},
+	{path: "spec.http.match.name", producer: allow, note: "An EnvoyFilter can match the route as `ROUTE.MATCH`.", test: "config testdata/matches.txtar"},
 	{path: "spec.http.match.uri", matches: true, producer: allow, test: "translate testdata/rules.txtar"},
 	{path: "spec.http.match.ignoreUriCase", standard: "false", producer: allow, test: "translate testdata/rules.txtar"},
 	{path: "spec.http.match.scheme", matches: true, producer: allow, note: "`http`, or the value that the application sets in `x-forwarded-proto`.", test: "translate TestHTTPFields"},

@@ -85,6 +85,7 @@ func lowerMeshSettings(m *maker, spec *meshconfig.MeshConfig) *rule.Object {
 	out.Localities.Spill, out.Localities.Boundaries = m.spill(), m.meshBoundaries(spec)
 	out.LoadAllHosts = m.setting(settings.LoadHosts).Text == "All"
 	out.TrustEdge = m.setting(settings.TrustEdge).Optional()
+	out.StrictGuards = m.setting(settings.StrictGuards).Optional()
 	out.RequireGuards, out.Tracing = m.setting(settings.RequireGuards).Optional(), m.meshTracing(spec.GetDefaultConfig().GetTracing())
 	out.LuaNamespaces = m.luaNamespaces()
 	out.Protocols.TCPKeepalive = m.meshKeepalive(spec)

@@ -3,6 +3,7 @@ package config
 import (
 	"cmp"
 	"encoding/json"
+	"fmt"
 	"maps"
 	"slices"
 	"strconv"
@@ -11,6 +12,7 @@ import (
 
 	"go.yaml.in/yaml/v3"
 
+	"isthmus.dev/isthmus/mesh"
 	"isthmus.dev/isthmus/rule"
 )
 
@@ -162,7 +164,13 @@ func (s *salvage) sidecar() *rule.Object {
 			}
 		}
 	}
-	if scope.Everything = len(scope.Shown)+len(scope.Hidden) == 0; scope.Everything && scope.Closed == nil {
+	listeners, _ = lookup(s.spec, "ingress").([]any)
+	for _, listener := range listeners[:min(len(listeners), maxPorts)] {
+		if port, err := strconv.ParseUint(fmt.Sprint(lookup(listener, "port", "number")), 10, 16); err == nil && lookup(listener, "tls") != nil {
+			scope.Ingress = append(scope.Ingress, rule.Ingress{Port: mesh.Port{Number: uint32(port)}, TLS: true})
+		}
+	}
+	if scope.Everything = len(scope.Shown)+len(scope.Hidden) == 0; scope.Everything && scope.Closed == nil && scope.Ingress == nil {
 		return nil
 	}
 	return &rule.Object{Name: s.ID(), Scope: scope}

@@ -22,8 +22,8 @@ var sidecarFields = fieldTable([]field{
 	{path: "spec.egress.bind", note: "Only `0.0.0.0`, which has no effect.", test: "config TestAcceptedAsInIstio"},
 	{path: "spec.egress.captureMode", note: "Only DEFAULT and IPTABLES, which have no effect.", test: "config TestAcceptedAsInIstio"},
 	{path: "spec.ingress.*", note: "`port.number` is a port of the workload, and `defaultEndpoint` is where the sidecar forwards its traffic: `127.0.0.1:PORT`, `[::1]:PORT`, " +
-		"or `0.0.0.0:PORT` for the workload's address. `port.protocol` applies unless a Service declares one. The workload's other Service ports stay open. " +
-		"Unix sockets, `tls`, `connectionPool`, `bind` and `captureMode: NONE` get warning " + mesh.CodeListenerIgnored + ".", test: "translate TestIngressListenerForwardsToLoopback"},
+		"or `0.0.0.0:PORT` and `:PORT` for the workload's address. `port.protocol` applies unless a Service declares one. The workload's other Service ports stay open. " +
+		"`tls` [closes the port](../security.md#strict-guards). Unix sockets, `connectionPool`, `bind` and `captureMode: NONE` get warning " + mesh.CodeListenerIgnored + ".", test: "translate TestIngressListenerForwardsToLoopback"},
 	{path: "spec.inboundConnectionPool", refused: "the server's sidecar applies no connection pool to inbound traffic", instead: "set connectionPool in a DestinationRule in the service's namespace, or create a RateLimit for the workload"},
 	{path: "spec.outboundTrafficPolicy.egressProxy", refused: "connections to unknown destinations can only go to their original address", instead: "define the hosts in a ServiceEntry, and use a VirtualService to route them to your egress proxy"},
 })

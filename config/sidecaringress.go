@@ -7,6 +7,7 @@ import (
 
 	istio "istio.io/api/networking/v1alpha3"
 
+	"isthmus.dev/isthmus/internal/guard"
 	"isthmus.dev/isthmus/mesh"
 	"isthmus.dev/isthmus/rule"
 )
@@ -31,16 +32,19 @@ func (m *maker) ingressListeners(all []*istio.IstioIngressListener) []rule.Ingre
 			ignored("port", "keep one listener for the port", "the listener is ignored: an earlier one has port %d", number)
 		case len(out) == maxPorts:
 			ignored("port", "remove listeners", "the listener is ignored: the limit is %d", maxPorts)
+		case l.GetTls() != nil:
+			out = append(out, rule.Ingress{Port: mesh.Port{Number: number}, TLS: true})
+			m.warning(guard.CodeUnmetTLS, []any{"spec", "ingress", i, "tls"},
+				"a sidecar terminates only the mesh's mTLS; with strictGuards, port %d is closed", number)(
+				"terminate TLS in the application or at an ingress gateway, and remove tls")
 		case problem != "":
 			ignored("defaultEndpoint", "use 127.0.0.1:PORT, [::1]:PORT or 0.0.0.0:PORT", "the listener is ignored: %s", problem)
-		case l.GetTls() != nil:
-			ignored("tls", "terminate TLS in the application or at an ingress gateway", "the listener is ignored: a sidecar terminates only the mesh's mTLS")
 		case l.GetCaptureMode() == istio.CaptureMode_NONE:
 			ignored("captureMode", "remove captureMode", "the listener is ignored: all inbound traffic of a workload is redirected to its sidecar")
 		default:
 			port := mesh.Port{Number: number, TargetPort: uint32(endpoint.Port())}
 			declare(&port, l.GetPort().GetProtocol())
-			out = append(out, rule.Ingress{Port: port, Endpoint: endpoint})
+			out = append(out, rule.Ingress{Port: port, Endpoint: endpoint, NoAddress: strings.HasPrefix(l.GetDefaultEndpoint(), ":")})
 			if l.GetConnectionPool() != nil {
 				ignored("connectionPool", "set connectionPool in a DestinationRule, or create a RateLimit", "connectionPool is ignored: a sidecar does not limit inbound connections")
 			}
@@ -58,7 +62,7 @@ func applicationEndpoint(text string) (endpoint netip.AddrPort, problem string) 
 		return netip.AddrPort{}, ""
 	}
 	if strings.HasPrefix(text, ":") {
-		text = "127.0.0.1" + text
+		text = "0.0.0.0" + text
 	}
 	endpoint, err := netip.ParseAddrPort(text)
 	switch address := endpoint.Addr().String(); {

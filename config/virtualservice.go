@@ -146,6 +146,9 @@ func (m *maker) httpRoute(r *istio.HTTPRoute, i int) rule.HTTP {
 	}
 	for j, match := range r.Match {
 		out.Matches = append(out.Matches, m.httpMatch(match, at("match", j)))
+		if match.GetName() != "" {
+			out.Matches[j].Name = r.Name + "." + match.Name
+		}
 	}
 	if len(r.Match) == 0 {
 		out.Matches = []rule.Match{{Origin: out.Origin, Route: anyPath, Always: true}}

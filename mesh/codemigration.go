@@ -41,5 +41,18 @@ func migrationCodes() []Code {
 			"Only `istio-system` and `aks-istio-system`, or the namespaces in `--istio-namespace`, supply Istio's meshConfig and root " +
 				"certificate. Another namespace has an object that looks like a meshConfig, or the named ones have none.",
 			"If istiod runs elsewhere, pass `--istio-namespace`. Never name a namespace in which tenants can write ConfigMaps."},
+		{"ISM0163", "Guard matches nothing at its gateways", "",
+			"An AuthorizationPolicy or an EnvoyFilter's guard names a port, host or route that none of its running gateways has, " +
+				"so it protects nothing. It blocks `isthmus migrate`. With `strictGuards`, a control plane reports an error " +
+				"if the gateway serves that port under another number, such as 80 for 8080.",
+			"Use the port on which the gateway's pods listen, and the names of existing hosts and routes. Delete an obsolete guard."},
+		{"ISM0164", "TLS setting cannot be met", "",
+			"A DestinationRule or a Sidecar demands TLS where Istio can provide it and Isthmus cannot. With " +
+				"[`strictGuards`](../security.md#strict-guards), those connections are closed. It blocks `isthmus migrate`.",
+			"Change the object as the finding describes."},
+		{"ISM0165", "Object needs strictGuards", "",
+			"The object has another effect than in a new installation, because [`strictGuards`](../security.md#strict-guards) is off. " +
+				"Traffic may pass without the TLS or the guard that the object demands.",
+			"Make sure that no client relies on that traffic. Then set `strictGuards: true` in MeshSettings."},
 	}
 }

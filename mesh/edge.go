@@ -68,3 +68,8 @@ func (w *Workload) Kind() ProxyKind {
 	}
 	return Sidecar
 }
+
+// SetLax reports whether the cluster was installed with a release that lacked the setting strictGuards.
+type SetLax struct{ Lax bool }
+
+func (SetLax) update() {}

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"isthmus.dev/isthmus/internal/envoyfilter"
+	"isthmus.dev/isthmus/internal/guard"
 	"isthmus.dev/isthmus/mesh"
 )
 
@@ -41,6 +42,8 @@ type Access struct {
 	TargetField string
 	// Extension is set for an EnvoyFilter.
 	Extension *envoyfilter.Extension `json:",omitempty"`
+	// Denied are the lists of ports and hosts by which Rules deny traffic. Only analysis uses them.
+	Denied []guard.List `json:"-"`
 }
 
 // Effect is what becomes of a call. Those that Refuse means are refused; where there is any Admit, so are those that none means.
@@ -209,6 +212,8 @@ type Guard struct {
 	Paths     Paths
 	Protocols Protocols
 	open      bool // that of Mesh
+	// Lax is set while strictGuards is off.
+	Lax bool
 	// principals is what resolved some of Said; zero where it changed nothing.
 	principals Principals
 	trustEdge  bool // that of Principals
@@ -285,7 +290,7 @@ func GuardFor(labels []map[string]string, gates Levels[Gate], m *Mesh) Guard {
 
 // Same tells whether two are made of the same objects.
 func (g Guard) Same(o Guard) bool {
-	return g.Proxies == o.Proxies && g.Gateway == o.Gateway && g.Paths == o.Paths && g.Protocols == o.Protocols && g.open == o.open && g.trustEdge == o.trustEdge && g.principals == o.principals && slices.Equal(g.forms, o.forms) && slices.EqualFunc(g.Said, o.Said, func(a, b *Access) bool {
+	return g.Lax == o.Lax && g.Proxies == o.Proxies && g.Gateway == o.Gateway && g.Paths == o.Paths && g.Protocols == o.Protocols && g.open == o.open && g.trustEdge == o.trustEdge && g.principals == o.principals && slices.Equal(g.forms, o.forms) && slices.EqualFunc(g.Said, o.Said, func(a, b *Access) bool {
 		return a == b || a.of != nil && a.of == b.of && a.Server == b.Server
 	})
 }

@@ -21,6 +21,10 @@ type Ingress struct {
 	// Endpoint is where the application listens. An unspecified address is the workload's, and the zero value is that address
 	// and Port.
 	Endpoint netip.AddrPort
+	// NoAddress is set if the endpoint names only a port. Without strictGuards, that means loopback.
+	NoAddress bool `json:",omitempty"`
+	// TLS is set if the listener is to terminate TLS, which no sidecar can. With strictGuards, the port is closed.
+	TLS bool `json:",omitempty"`
 }
 
 // LimitsPorts reports whether clients may see only some ports of a host. s may be nil.

@@ -52,6 +52,8 @@ type Mesh struct {
 	TrustEdge *bool `json:",omitempty"`
 	// RequireGuards overrides the installation's default for denying the pods of unenforced guards; nil keeps it.
 	RequireGuards *bool `json:",omitempty"`
+	// StrictGuards overrides the installation's default for the setting strictGuards; nil keeps it.
+	StrictGuards *bool `json:",omitempty"`
 	// LuaNamespaces are those whose EnvoyFilters may have Lua.
 	LuaNamespaces []string `json:",omitempty"`
 	// Tracing applies where no Telemetry overrides it; it may be nil.

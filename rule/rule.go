@@ -200,6 +200,8 @@ type Mirror struct {
 // Match is one alternative of a rule.
 type Match struct {
 	Origin
+	// Name is Istio's for the route of a named match, ROUTE.MATCH. Only EnvoyFilters use it.
+	Name string `json:",omitempty"`
 	// Port is the service port the client used; 0 means any.
 	Port uint32
 	// PortName is the name of that port; empty means any.

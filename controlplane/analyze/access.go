@@ -26,6 +26,8 @@ func (a *analysis) access(said *rule.Access) {
 	} else if len(said.Labels) == 0 || len(s.gateways) == 0 {
 		a.notRoot(at)
 	}
+	a.injectedLabels(at, namespace, said.Labels)
+	a.missedLists(said, s)
 	a.trustDomains(said)
 	a.sourceNamespaces(said)
 	if said.TLS != nil && !a.forms(said, at, everywhere) {

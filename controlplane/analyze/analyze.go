@@ -12,6 +12,7 @@
 // The checks, by kind: routes.go, destinations.go, unreachable.go and gatewayroutes.go for VirtualServices; policies.go and mtls.go
 // for DestinationRules; overlaps.go and wildcards.go for both; access.go, ports.go, principals.go and door.go for security policies; ingress.go for
 // Gateways; gatewayapi.go for the Gateway API; services.go and backends.go for Services and exports; machines.go for WorkloadEntries; entries.go and contested.go for ServiceEntries; scopes.go for Sidecars;
+// misses.go for guards at gateways; strict.go for unmet TLS modes and strictGuards;
 // producers.go for the rules that other clusters export; counter.go for RateLimits; observers.go; telemetry.go.
 package analyze
 
@@ -23,6 +24,7 @@ import (
 
 	"isthmus.dev/isthmus/config"
 	"isthmus.dev/isthmus/controlplane/world"
+	"isthmus.dev/isthmus/internal/several"
 	"isthmus.dev/isthmus/mesh"
 	"isthmus.dev/isthmus/rule"
 )
@@ -97,6 +99,9 @@ func (a *analysis) rules(o *rule.Object) {
 	if o.Traffic != nil || o.Gated != nil {
 		a.virtualService(o)
 	}
+	if o.Traffic != nil && o.Traffic.Sources.Labels {
+		a.injectedSources(o.Traffic)
+	}
 	if o.Route != nil {
 		a.apiRoute(o.Route)
 	}
@@ -110,6 +115,10 @@ func (a *analysis) rules(o *rule.Object) {
 	if o.Policy != nil {
 		a.policy(o.Policy)
 		a.boundaryEntries(o.Policy.Boundary)
+		if p := o.Policy; p.Boundary != nil && o.DefaultAudience && p.Audience != nil && p.Selector == nil {
+			a.warn(mesh.CodeOwnCallersOnly, at(p.Origin, "spec.exportTo"), `set exportTo: ["*"] to bind all clients, or list their namespaces`,
+				"defaultDestinationRuleExportTo limits the boundary to clients in %s", several.Of(p.Audience, mostListed))
+		}
 	}
 	if o.Mesh != nil {
 		a.unknownRegions(rule.Settings{Locality: o.Mesh.Localities.Setting})

@@ -114,7 +114,7 @@ func cluster(t testing.TB, yaml string) world.Folded {
 func describe(findings []mesh.Finding) []string {
 	var out []string
 	for _, f := range findings {
-		if f.Code >= "ISM02" || f.Code == mesh.CodeExportNoService || f.Code == mesh.CodePortConflict {
+		if f.Code >= "ISM02" || f.Code == "ISM0164" || f.Code == mesh.CodeExportNoService || f.Code == mesh.CodePortConflict {
 			out = append(out, fmt.Sprintf("%s %s %s %s", f.Level, f.Code, f.Object, f.Path))
 		}
 	}

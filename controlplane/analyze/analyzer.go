@@ -21,6 +21,8 @@ type Analyzer struct {
 	authn       cache[string, *selectorIndex[*rule.Access]] // by namespace
 	edgeGuards  cache[string, *selectorIndex[*rule.Access]] // by namespace
 	guards      cache[*mesh.Workload, rule.Guard]
+	assembled   cache[string, *assembled]     // by groupKey
+	unmeshed    cache[mesh.Host, []mesh.Host] // by wildcard
 	exports     cache[mesh.ServiceName, []mesh.Finding]
 	telemetries cache[string, rule.Said] // by namespace
 }

@@ -188,6 +188,13 @@ func (c *change) collect() {
 	if !c.gateways && len(c.gatewayHosts) == 0 {
 		return
 	}
+	for _, gate := range s.Access.All() { // a renamed route or host can lose its guard
+		for _, o := range gate.All {
+			if !c.gateways && (len(o.Denied) > 0 || o.Extension != nil && len(o.Extension.Routes) > 0) {
+				c.found[o.Object] = true
+			}
+		}
+	}
 	for name, front := range s.Fronts.All() {
 		if c.gateways && front.Listen != nil {
 			c.found[name] = true

@@ -114,6 +114,7 @@ func (a *analysis) selectsNothing(at rule.Origin, what, namespace string, s *sel
 
 // selectsSidecars is selectsNothing for the kinds that apply only to sidecars in their own namespace.
 func (a *analysis) selectsSidecars(at rule.Origin, what string, selector map[string]string) {
+	a.injectedLabels(at, a.object.Namespace, selector)
 	s := a.selected(a.object.Namespace, selector)
 	if len(s.workloads) == len(s.gateways) {
 		a.selectsNothing(at, what, a.object.Namespace, &selection{bare: s.bare})

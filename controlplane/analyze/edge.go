@@ -60,7 +60,7 @@ func (z *Analyzer) admitsEdge(service *mesh.Service, w *mesh.Workload) bool {
 	}
 	var policies []*rule.Access
 	for _, namespace := range slices.Concat(mesh.NamespacesOf(w.Name.Namespace), z.snapshot.Roots()) {
-		policies = append(policies, z.allowPoliciesIn(namespace).matching(w.LabelSets(), 2)...)
+		policies = append(policies, z.allowPoliciesIn(namespace).matching(z.labelSets(w), 2)...)
 	}
 	return len(policies) == 0 || slices.ContainsFunc(policies, z.allowsEdge)
 }

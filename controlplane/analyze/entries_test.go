@@ -26,7 +26,7 @@ func TestEntries(t *testing.T) {
 			object("VirtualService", "shop", "a", "{hosts: [a.example.com], http: [{route: [{destination: {host: a.example.com}}]}]}"), nil},
 		{"TLS that a server outside has", entry("shop", "hosts: [a.example.com], resolution: DNS") + object("DestinationRule", "shop", "a", "{host: a.example.com, trafficPolicy: {tls: {mode: SIMPLE}}}"), nil},
 		{"and one that it has not", entry("shop", "hosts: [a.example.com], resolution: DNS") + object("DestinationRule", "shop", "a", "{host: a.example.com, trafficPolicy: {tls: {mode: ISTIO_MUTUAL}}}"),
-			[]string{"warning ISM0270 DestinationRule shop/a spec.trafficPolicy.tls"}},
+			[]string{"warning ISM0164 DestinationRule shop/a spec.trafficPolicy.tls"}},
 		{"a host twice", entry("bank", "hosts: [b.example.com, a.example.com], resolution: DNS") + entry("shop", "hosts: [c.example.com, a.example.com], resolution: DNS"),
 			[]string{"warning ISM0230 ServiceEntry shop/e spec.hosts[1]"}},
 		{"an address twice", entry("bank", "hosts: [b.example.com], addresses: [192.0.2.1]") + entry("shop", "hosts: [c.example.com], addresses: [192.0.2.1]"),

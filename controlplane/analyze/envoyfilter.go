@@ -1,10 +1,10 @@
 package analyze
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 
-	"isthmus.dev/isthmus/controlplane/translate/build"
 	"isthmus.dev/isthmus/internal/envoyfilter"
 	"isthmus.dev/isthmus/internal/settings"
 	"isthmus.dev/isthmus/mesh"
@@ -36,15 +36,12 @@ func (a *analysis) extension(said *rule.Access, s *selection) {
 			"the patch has no effect, because the case of headers is a setting of the whole mesh")
 	}
 	for _, f := range e.Filters {
-		if f.Anchor != "" && !envoyfilter.IsIstios(f.Anchor) && !a.inserts(said.Object.Namespace, f.Anchor) {
+		if f.Anchor != "" && !envoyfilter.IsIstios(f.Anchor) && a.inserted(said.Object.Namespace, f.Anchor) == "" {
 			a.warn(envoyfilter.CodeMisses, at(f.Path), "name a filter that an EnvoyFilter inserts, or "+envoyfilter.RouterName,
 				"no proxy has the filter %q, so %s runs after all others; Istio would skip it", f.Anchor, f.Name)
 		}
-		if f.Port != 0 && !f.Sidecars && len(s.gateways) > 0 && !slices.ContainsFunc(s.gateways, a.listensOn(f.Port)) {
-			a.warn(envoyfilter.CodeMisses, at(f.Path), "use the port of a Gateway's server",
-				"no selected gateway has the port %d, so %s does not run", f.Port, f.Name)
-		}
 	}
+	a.missedPatches(said, s)
 	for _, server := range e.Servers {
 		a.filterServer(server, at(server.Path))
 	}
@@ -53,22 +50,18 @@ func (a *analysis) extension(said *rule.Access, s *selection) {
 	}
 }
 
-// inserts reports whether an EnvoyFilter for a namespace's proxies inserts a filter of that name.
-func (a *analysis) inserts(namespace, name string) bool {
-	named := func(o *rule.Access) bool {
-		return o.Extension != nil && slices.ContainsFunc(o.Extension.Filters, func(f envoyfilter.Filter) bool { return f.Name == name })
+// inserted returns the kind of the filter that an EnvoyFilter for a namespace's proxies inserts under a name, or "".
+func (a *analysis) inserted(namespace, name string) envoyfilter.Kind {
+	for _, namespace := range append(a.snapshot.Roots(), namespace) {
+		for _, o := range cmp.Or(a.snapshot.Access.At(namespace), &rule.Gate{}).All {
+			for _, f := range cmp.Or(o.Extension, &envoyfilter.Extension{}).Filters {
+				if f.Name == name {
+					return f.Kind
+				}
+			}
+		}
 	}
-	return slices.ContainsFunc(append(a.snapshot.Roots(), namespace), func(namespace string) bool {
-		gate := a.snapshot.Access.At(namespace)
-		return gate != nil && slices.ContainsFunc(gate.All, named)
-	})
-}
-
-func (a *analysis) listensOn(port uint32) func(*mesh.Workload) bool {
-	has := func(s rule.Server) bool { return s.Port == port || s.ExposedPort() == port }
-	return func(w *mesh.Workload) bool {
-		return slices.ContainsFunc(build.FrontsOf(a.snapshot, w), func(f *rule.Front) bool { return slices.ContainsFunc(f.Listen.Servers, has) })
-	}
+	return ""
 }
 
 // filterServer finds a server that a filter cannot call.

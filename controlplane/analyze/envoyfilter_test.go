@@ -22,7 +22,7 @@ func TestEnvoyFilterFindings(t *testing.T) {
 		{"", "", script, "error ISM0160: Lua is not enabled for namespace isthmus-system, so every request"},
 		{allowLua, "", script, ""},
 		{allowLua, "filterChain: {filter: {subFilter: {name: typo}}}", script, `warning ISM0162: no proxy has the filter "typo"`},
-		{allowLua, "portNumber: 81", script, "warning ISM0162: no selected gateway has the port 81"},
+		{allowLua, "portNumber: 81", script, "warning ISM0163: no selected gateway has the port 81"},
 		{"", "", check("outbound|1||reviews.shop.svc.cluster.local"), "warning ISM0162: reviews.shop.svc.cluster.local has no port 1"},
 		{"", "", check("outbound|1||absent.shop.svc.cluster.local"), "warning ISM0162: absent.shop.svc.cluster.local is no host"},
 	} {

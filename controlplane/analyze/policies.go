@@ -20,6 +20,7 @@ func (a *analysis) policy(p *rule.Policy) {
 	a.regions(p)
 	a.selecting(p)
 	hosts := a.governed(p.Host)
+	a.unmetTLS(p, hosts)
 	if len(hosts) == 0 {
 		a.absentHost(p.Host, at)
 		if rule.IsWildcard(p.Host) {
@@ -78,11 +79,7 @@ func (a *analysis) encrypted(p *rule.Policy, h *translate.Host) {
 		if s.Tunnel != nil && !slices.ContainsFunc(h.Ports, mesh.Port.CarriesTCP) {
 			a.warn(mesh.CodeNoProtocol, s.Tunnel.Origin, "name the port tcp or tcp-…", "tunnel applies only to TCP ports, and %s has none", h.Name)
 		}
-		switch {
-		case s.TLS == nil:
-		case h.Plain() && s.TLS.Mode == rule.SidecarTLS:
-			a.warn(mesh.CodeOtherTLS, s.TLS.Origin, "set mode: SIMPLE if the servers use TLS", "%s is an external service without sidecars, so ISTIO_MUTUAL has no effect and traffic is plaintext", h.Name)
-		case h.ClusterSet && s.TLS.Mode != rule.SidecarTLS:
+		if s.TLS != nil && h.ClusterSet && s.TLS.Mode != rule.SidecarTLS {
 			a.warn(mesh.CodeOtherTLS, s.TLS.Origin, "remove tls, or use the cluster.local name", "the TLS mode has no effect on %s: east-west gateways accept only mTLS", h.Name)
 		}
 	}

@@ -18,6 +18,7 @@ func (a *analysis) scope(s *rule.Scope) {
 	} else {
 		a.selectsSidecars(selector, "Sidecar", s.Labels)
 	}
+	a.laxListeners(s)
 	if older := a.overridden(s.Labels); older != "" {
 		a.warn(mesh.CodeTwoScopes, selector, "keep one of the two, or select other workloads", "%s", older)
 	}

@@ -159,7 +159,7 @@ func (a *analysis) overridden(selector map[string]string) string {
 		return ""
 	}
 	for _, w := range a.selected(a.object.Namespace, selector).workloads {
-		if older, ok := x.first(w.LabelSets()...); ok && older != a.object {
+		if older, ok := x.first(a.labelSets(w)...); ok && older != a.object {
 			return older.String() + " is older and also selects " + a.describe(w) + ", so it applies there instead"
 		}
 	}

@@ -29,6 +29,7 @@ func (a *analysis) telemetry(said *rule.Telemetry) {
 	if len(said.Gateways) > 0 {
 		a.targeted(said.Origin, said.TargetField, said.Gateways)
 	} else if len(said.Labels) > 0 {
+		a.injectedLabels(at("spec.selector"), namespace, said.Labels)
 		a.selectsNothing(at("spec.selector"), "Telemetry", namespace, a.selected(namespace, said.Labels))
 	}
 	for _, t := range said.Tracing {

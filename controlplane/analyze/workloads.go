@@ -19,6 +19,7 @@ type workloadIndex struct {
 	byLabel     cache[labelIn, map[string][]*mesh.Workload]
 	selections  cache[labelIn, *selection]
 	services    cache[string, *selectorIndex[*mesh.Service]] // of stand-ins, by namespace
+	labels      cache[*mesh.Workload, []map[string]string]
 	byHome      map[string][]*mesh.Service
 }
 
@@ -31,6 +32,7 @@ type selection struct {
 	gateways  []*mesh.Workload // the running ingress gateways among them
 	bare      int              // how many pods without a sidecar it matches
 
+	served     lazy[*served]
 	ports      lazy[*portSummary]
 	exported   lazy[[]string]
 	openToEdge lazy[[]string]
@@ -79,6 +81,11 @@ func (z *Analyzer) workloadsIn(namespace string) []*mesh.Workload {
 	return z.workloadsByNamespace()[namespace]
 }
 
+// labelSets returns those by which mesh objects select a workload.
+func (z *Analyzer) labelSets(w *mesh.Workload) []map[string]string {
+	return z.workloads.labels.get(w, func() []map[string]string { return z.snapshot.Injected(w).LabelSets() })
+}
+
 // describe names a workload in a finding.
 func (z *Analyzer) describe(w *mesh.Workload) string {
 	switch {
@@ -95,7 +102,7 @@ func (z *Analyzer) withLabel(namespace string, l label) []*mesh.Workload {
 	return z.workloads.byLabel.get(labelIn{namespace, l.key}, func() map[string][]*mesh.Workload {
 		by := map[string][]*mesh.Workload{}
 		for _, w := range z.workloadsIn(namespace) {
-			for _, labels := range w.LabelSets() {
+			for _, labels := range z.labelSets(w) {
 				value := labels[l.key]
 				if list := by[value]; len(list) == 0 || list[len(list)-1] != w {
 					by[value] = append(list, w)
@@ -118,7 +125,7 @@ func (z *Analyzer) selected(namespace string, selector map[string]string) *selec
 		s := &selection{}
 		for _, w := range candidates {
 			switch {
-			case len(selector) > 0 && !mesh.SelectedAny(selector, w.LabelSets()):
+			case len(selector) > 0 && !mesh.SelectedAny(selector, z.labelSets(w)):
 			case w.Bare && (z.snapshot.Mesh == nil || z.snapshot.Mesh.Istio == nil || !istiopeers.Is(w)): // Istio enforces policies too
 				s.bare++
 			default:
@@ -160,10 +167,10 @@ func (z *Analyzer) authentication(w *mesh.Workload) rule.Guard {
 		var gates cache[string, *rule.Gate] // rule.GuardFor recognizes a root namespace by its gate's identity
 		levels := rule.LevelsOf(w.Name.Namespace, z.snapshot.Mesh, func(namespace string) *rule.Gate {
 			return gates.get(namespace, func() *rule.Gate {
-				return &rule.Gate{All: z.authenticationIn(namespace).matching(w.LabelSets(), 2)}
+				return &rule.Gate{All: z.authenticationIn(namespace).matching(z.labelSets(w), 2)}
 			})
 		})
-		return rule.GuardFor(w.LabelSets(), levels, z.snapshot.Mesh)
+		return rule.GuardFor(z.labelSets(w), levels, z.snapshot.Mesh)
 	})
 }
 

@@ -23,7 +23,7 @@ func (q *question) load(asked string) {
 
 // serviceNames returns the names of services that resolve for the caller.
 func (q *question) serviceNames() (out []string) {
-	view := q.Snapshot.Scopes.View(q.caller.Name.Namespace, q.caller.Labels)
+	view := q.Snapshot.Scopes.View(q.caller.Name.Namespace, q.Snapshot.Injected(q.caller).Labels)
 	add := func(host mesh.Host) {
 		if h := build.Host(q.Snapshot, host).In(view); h != nil && h.Sees(view) && h.Named() && len(h.Ports) > 0 {
 			out = append(out, string(host))

@@ -54,7 +54,7 @@ func (q *question) withRules(h *translate.Host) (*translate.Host, rule.Effective
 		return nil, rule.Effective{}
 	}
 	originated, _ := backendtls.For(q.Snapshot, q.caller)
-	return h.ForClient(q.caller), h.ForWorkload(q.view(), topology.Of(q.Snapshot.Identity, q.caller)).WithTLS(originated[h.Name])
+	return h.ForClient(q.caller), h.ForWorkload(q.view(), topology.Of(q.Snapshot.Identity, q.Snapshot.Injected(q.caller))).WithTLS(originated[h.Name])
 }
 
 // view is the caller's, see rule.Scopes.
@@ -62,7 +62,7 @@ func (q *question) view() string {
 	if q.caller.Ingress {
 		return translate.GatewayView(q.caller.Name.Namespace)
 	}
-	return q.Snapshot.Scopes.View(q.caller.Name.Namespace, q.caller.Labels)
+	return q.Snapshot.Scopes.View(q.caller.Name.Namespace, q.Snapshot.Injected(q.caller).Labels)
 }
 
 // service is the one behind a host for the caller; clusterSet is as in [mesh.ServiceOf].

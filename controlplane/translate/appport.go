@@ -38,6 +38,8 @@ type appPort struct {
 	// detects is set if clients can send both requests and opaque bytes.
 	detects bool
 	grpcWeb bool
+	// closed is set if a Sidecar demands TLS that the proxy cannot terminate.
+	closed bool
 	// endpoint is where the application listens, as in [rule.Ingress].
 	endpoint netip.AddrPort
 	// idle is the idle timeout that a DestinationRule sets for connections to the application; 0 if none does.
@@ -79,13 +81,20 @@ func (p *appPort) add(svc *mesh.Service, port mesh.Port) {
 }
 
 // withListeners applies a Sidecar's ingress listeners. A Service's protocol takes precedence, because its clients follow that.
-func withListeners(ports []*appPort, listeners []rule.Ingress) []*appPort {
+func withListeners(ports []*appPort, listeners []rule.Ingress, lax bool) []*appPort {
 	for _, l := range listeners {
+		if lax && l.TLS {
+			continue
+		}
+		if lax && l.NoAddress {
+			l.Endpoint = netip.AddrPortFrom(netip.AddrFrom4([4]byte{127, 0, 0, 1}), l.Endpoint.Port())
+		}
 		at, found := slices.BinarySearchFunc(ports, l.Port.Number, func(p *appPort, n uint32) int { return cmp.Compare(p.number, n) })
 		if !found {
 			ports = slices.Insert(ports, at, &appPort{number: l.Port.Number, detects: l.Port.Detect})
 		}
 		p := ports[at]
+		p.closed = l.TLS
 		if p.endpoint = l.Endpoint; len(p.services) == 0 && !l.Port.Detect {
 			p.listener, p.grpcWeb = l.Port.Protocol, l.Port.GRPCWeb
 		}

@@ -150,8 +150,10 @@ func (r ranking) candidates(d Destination) []candidate {
 			continue
 		}
 		of, port, first := h, p, len(all)
+		part.onlyMeshed = h.onlyMeshed(rules, p, subset)
 		if e.standIn != nil {
 			of, port = e.standIn.Host, e.standIn.Port
+			part.onlyMeshed = part.onlyMeshed || of.onlyMeshed(e.standIn.Rules, port, e.standIn.Subset)
 		}
 		if e.Local != nil {
 			all = append(all, localEndpoints(of, e, port, part)...)
@@ -182,7 +184,7 @@ func localEndpoints(h *Host, e *Exporter, p mesh.Port, part selector) []candidat
 		}
 		port, at := w.TargetPort(own), mesh.Locality{Region: e.Region, Zone: w.Zone}
 		selected, fallback := part.selects(e.Cluster, at, w.Labels)
-		if !selected || port == 0 || !w.Address.IsValid() {
+		if !selected || port == 0 || !w.Address.IsValid() || part.onlyMeshed && !h.Self.meshed(w) {
 			continue
 		}
 		c := candidate{from: e, locality: at, cluster: e.Cluster, name: w.Name.Name, fallback: fallback}
@@ -225,7 +227,7 @@ func slotEndpoints(h *Host, e *Exporter, p mesh.Port, part selector) []candidate
 	for _, slot := range slots {
 		at := mesh.Locality{Region: e.Region, Zone: slot.Zone}
 		selected, fallback := part.selects(e.Cluster, at, slot.Labels)
-		if !selected {
+		if !selected || part.onlyMeshed && slot.Edge {
 			continue
 		}
 		c := candidate{from: e, locality: at, cluster: e.Cluster, name: slotKey(slot.Index), fallback: fallback, failed: slot.Failed, starting: slot.Starting}

@@ -50,7 +50,9 @@ func Extend(ways []*Way, g rule.Guard) {
 		if s := w.Server; s != nil {
 			p.Server, p.PortName = s.Object.Namespace+"/"+s.Object.Name, s.PortName
 		}
-		w.extensions = *extensionsAt(g, p)
+		w.extensions, w.lax = *extensionsAt(g, p), g.Lax
+		w.patchSites()
+		w.findUnlisted()
 	}
 }
 
@@ -157,25 +159,14 @@ func (w *Way) extendSite(s *Site, routes []Linked) (host, last rule.Fragment) {
 	if len(w.extensions.Routes)+len(w.extensions.Filters()) == 0 {
 		return nil, nil
 	}
-	onHost := func(r envoyfilter.Route) bool {
-		return r.Level == envoyfilter.OfConfiguration || r.OnHost(string(s.Host))
-	}
-	forRoute := func(name, action string) rule.Fragment {
-		keep := func(r envoyfilter.Route) bool {
-			return onHost(r) && (r.Level != envoyfilter.OfRoute || r.OnRoute(name, action))
-		}
-		return rule.Encode(routeSettings(&w.extensions, keep, envoyfilter.OfRoute, envoyfilter.OfRoute))
+	e := &envoyfilter.Applied{Stages: w.extensions.Stages, Routes: s.patches}
+	settings := func(route Linked, level envoyfilter.Level) *routev3.Route {
+		return routeSettings(e, w.onRoute(route), level, level)
 	}
 	for i := range routes {
-		r, action := routes[i].Rule, "ROUTE"
-		if decoded(r.Reply, &routev3.Route{}).GetRedirect() != nil {
-			action = "REDIRECT"
-		} else if r.Reply != nil {
-			action = "DIRECT_RESPONSE"
-		}
-		withFilter(routes[i:i+1], rule.Filter{Route: forRoute(r.Name, action)})
+		withFilter(routes[i:i+1], rule.Filter{Route: rule.Encode(settings(routes[i], envoyfilter.OfRoute))})
 	}
-	return rule.Encode(forHost(routeSettings(&w.extensions, onHost, envoyfilter.OfHost, envoyfilter.OfHost))), forRoute("", "")
+	return rule.Encode(forHost(settings(Linked{}, envoyfilter.OfHost))), rule.Encode(settings(Linked{}, envoyfilter.OfRoute))
 }
 
 // overlay sets the fields of a message that part has. Unlike [proto.Merge] it replaces lists, durations and wrappers, so a

@@ -33,6 +33,8 @@ type Self struct {
 	Protocols rule.Protocols
 	// FailureDetection is the mesh's profile.
 	FailureDetection resilience.Profile
+	// Lax is set while strictGuards is off.
+	Lax bool
 
 	// istio is [mesh.Trust.IstioDomain].
 	istio mesh.TrustDomain

@@ -54,6 +54,11 @@ func (a *assembly) reserveHosts() {
 		}
 	}
 	slices.SortStableFunc(hosts, func(x, y mesh.Host) int { return cmp.Compare(specificity(x), specificity(y)) })
+	for _, host := range hosts { // routes for * also match a name with a trailing dot
+		if host != "*" {
+			hosts = append(hosts, host+".")
+		}
+	}
 	for _, w := range a.ways {
 		if w.Whole || !slices.ContainsFunc(w.Sites, func(s Site) bool { return rule.IsWildcard(s.Host) }) {
 			continue
@@ -67,7 +72,8 @@ func (a *assembly) reserveHosts() {
 }
 
 func (a *assembly) reserveHost(w *Way, host mesh.Host) {
-	allowed := func(namespace string) bool { return a.rights.For(namespace).Denies(namespace, string(host)) == "" }
+	name := strings.TrimSuffix(string(host), ".")
+	allowed := func(namespace string) bool { return a.rights.For(namespace).Denies(namespace, name) == "" }
 	var nearest *Site
 	var own Site
 	for i := 1; i <= len(host); i++ {
@@ -86,7 +92,7 @@ func (a *assembly) reserveHost(w *Way, host mesh.Host) {
 	own.Routes = slices.DeleteFunc(slices.Clone(own.Routes), func(b Bound) bool { return !allowed(b.Rules.Object.Namespace) })
 	own.Redirect = slices.ContainsFunc(own.redirectedFor, allowed)
 	if !own.Same(nearest) {
-		own.Host, own.namespaces = host, nil
+		own.Host, own.origin, own.namespaces = host, cmp.Or(own.origin, own.Host), nil
 		*a.site(w, host) = own
 	}
 }

@@ -236,6 +236,7 @@ func IngressRoutes(t *mesh.Trust, w *Way, hosts []rule.Fragment, guard rule.Guar
 			l.fragment(host)
 		}
 		l.fragment(w.foreignHosts())
+		l.fragment(w.unlistedHosts())
 		l.fragment(routesOfAll)
 		l.fragment(replies)
 		l.fragment(anyPort)

@@ -165,7 +165,12 @@ func (p *tlsPort) separate(w *Way, find func(name string) *mesh.Credential) {
 	}
 	if len(w.Names) == 0 { // routes for * would match the same hosts with a trailing dot
 		for _, host := range slices.Concat(w.misdirected, w.unrouted) {
-			w.unrouted = append(w.unrouted, host+".")
+			if dotted := host + "."; !strings.HasSuffix(host, ".") && statuses[mesh.Host(dotted)] == 0 {
+				w.unrouted = append(w.unrouted, dotted)
+			} else if statuses[mesh.Host(dotted)] == statusOK { // a site of hostOwners
+				w.Sites = slices.DeleteFunc(w.Sites, func(s Site) bool { return string(s.Host) == dotted })
+				w.unrouted = append(w.unrouted, dotted)
+			}
 		}
 	}
 }
@@ -206,7 +211,7 @@ func verifiesLike(a, b *rule.Terminate) bool {
 
 // SameForeignHosts reports whether [SeparateHosts] noted the same hosts in both ways.
 func (w *Way) SameForeignHosts(o *Way) bool {
-	return slices.Equal(w.misdirected, o.misdirected) && slices.Equal(w.unrouted, o.unrouted)
+	return slices.Equal(w.misdirected, o.misdirected) && slices.Equal(w.unrouted, o.unrouted) && slices.Equal(w.unlisted, o.unlisted)
 }
 
 // foreignHosts returns the virtual hosts for what [SeparateHosts] noted, as a fragment of a route configuration.

@@ -44,7 +44,7 @@ var (
 
 // bareSocket returns the fact that chooses the transport socket for a workload without our sidecar.
 func (s Self) bareSocket(w *mesh.Workload) rule.Fragment {
-	if s.istio != "" && istiopeers.Is(w) {
+	if s.meshed(w) {
 		return behindIstio
 	}
 	return inTheClear

@@ -115,6 +115,10 @@ func (in *inbound) chain(c *listenerv3.FilterChain) *choice {
 
 // serve adds the Envoy clusters, routes and filter chains of a Service's port.
 func (in *inbound) serve(p *appPort) {
+	if p.closed {
+		in.ports[fmt.Sprint(p.number)] = in.chain(&listenerv3.FilterChain{Name: closedChain})
+		return
+	}
 	for _, protocol := range p.protocols() {
 		in.out.add(xds.ClusterType, p.name(protocol), appCluster(in.workload, p, protocol, in.guard.Protocols))
 	}

@@ -159,7 +159,7 @@ func plainEndpoints(h *Host, e *Exporter, p mesh.Port, part selector) []candidat
 	for i := range h.Outside.Endpoints {
 		to := &h.Outside.Endpoints[i]
 		port, ok := to.Target(p)
-		if !ok {
+		if !ok || part.onlyMeshed {
 			continue
 		}
 		at := mesh.Locality{Region: e.Region, Zone: to.Zone}

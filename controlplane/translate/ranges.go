@@ -3,6 +3,7 @@ package translate
 import (
 	"cmp"
 	"fmt"
+	"maps"
 	"net/netip"
 	"slices"
 	"strings"
@@ -11,6 +12,7 @@ import (
 	listenerv3 "github.com/envoyproxy/go-control-plane/envoy/config/listener/v3"
 	networkv3 "github.com/envoyproxy/go-control-plane/envoy/extensions/matching/common_inputs/network/v3"
 
+	"isthmus.dev/isthmus/controlplane/internal/tlsgap"
 	"isthmus.dev/isthmus/mesh"
 )
 
@@ -31,7 +33,7 @@ func (h *Host) HasRanges() bool {
 func (h *Host) rangesFor(view string) []netip.Prefix {
 	namespace, _, _ := strings.Cut(view, "/")
 	home := h.Service.Namespace
-	if !h.Sees(view) || !h.Outside.KeepsDestination && (!h.VIP.IsValid() || home != namespace && home != h.Self.Root && home != h.Self.SecondRoot) {
+	if h.Outside == nil || !h.Sees(view) || !h.Outside.KeepsDestination && (!h.VIP.IsValid() || home != namespace && home != h.Self.Root && home != h.Self.SecondRoot) {
 		return nil
 	}
 	return h.Outside.Ranges
@@ -40,6 +42,11 @@ func (h *Host) rangesFor(view string) []netip.Prefix {
 // RangesOf returns the ranges of hosts for the clients of a view, or nil if none applies. As for single addresses, the client's
 // own namespace takes precedence. After that the longer prefix does, and then the older entry.
 func RangesOf(hosts []*Host, view string, find Lookup) *Ranges {
+	return RangesWith(hosts, view, find, nil)
+}
+
+// RangesWith is [RangesOf] that also closes the connections to the addresses of some gaps.
+func RangesWith(hosts []*Host, view string, find Lookup, closed map[mesh.Host][]tlsgap.Gap) *Ranges {
 	type group struct {
 		host   *Host
 		bits   int
@@ -49,6 +56,9 @@ func RangesOf(hosts []*Host, view string, find Lookup) *Ranges {
 	out := &Ranges{}
 	for _, h := range hosts {
 		h = h.In(view)
+		if h.Outside == nil {
+			out.close(closed[h.Name], 32)
+		}
 		byLength := map[int][]netip.Prefix{}
 		for _, r := range h.rangesFor(view) {
 			byLength[r.Bits()] = append(byLength[r.Bits()], r)
@@ -62,7 +72,7 @@ func RangesOf(hosts []*Host, view string, find Lookup) *Ranges {
 			}
 		}
 	}
-	if len(out.chains) == 0 {
+	if len(out.chains)+len(out.branches) == 0 {
 		return nil
 	}
 	namespace, _, _ := strings.Cut(view, "/")
@@ -76,12 +86,31 @@ func RangesOf(hosts []*Host, view string, find Lookup) *Ranges {
 		return cmp.Or(foreign(a)-foreign(b), b.bits-a.bits, mesh.CompareClaims("", a.host.Outside.Claim(), b.host.Outside.Claim()), cmp.Compare(a.host.Name, b.host.Name))
 	})
 	for _, g := range groups {
+		out.close(closed[g.host.Name], g.bits)
 		for _, p := range g.host.Ports {
-			port := inputMatches(&networkv3.DestinationPortInput{}, &xdsmatcherv3.StringMatcher{MatchPattern: &xdsmatcherv3.StringMatcher_Exact{Exact: fmt.Sprint(p.Number)}})
-			out.branches = append(out.branches, when(bothHold(port, within(nil, g.ranges...).Predicate), take(rangeChainName(g.host, p))))
+			out.route(p.Number, g.ranges, rangeChainName(g.host, p))
 		}
 	}
 	return out
+}
+
+func (r *Ranges) route(number uint32, ranges []netip.Prefix, chain string) {
+	exact := &xdsmatcherv3.StringMatcher{MatchPattern: &xdsmatcherv3.StringMatcher_Exact{Exact: fmt.Sprint(number)}}
+	port := inputMatches(&networkv3.DestinationPortInput{}, exact)
+	r.branches = append(r.branches, when(bothHold(port, within(nil, ranges...).Predicate), take(chain)))
+}
+
+// close adds branches for the gaps with one length of prefix.
+func (r *Ranges) close(gaps []tlsgap.Gap, bits int) {
+	byPort := map[uint32][]netip.Prefix{}
+	for _, g := range gaps {
+		if g.Prefix.Bits() == bits {
+			byPort[g.Port] = append(byPort[g.Port], g.Prefix)
+		}
+	}
+	for _, port := range slices.Sorted(maps.Keys(byPort)) {
+		r.route(port, byPort[port], BlackHole)
+	}
 }
 
 func rangeChainName(h *Host, p mesh.Port) string { return RouteName(h.Name, p.Number) + "/range" }

@@ -27,6 +27,7 @@ type scene struct {
 	Trust     *mesh.Trust
 	VIPs      map[mesh.Host]netip.Addr
 	Ready     bool
+	Lax       bool
 	// Credentials are those that ingress gateways show.
 	Credentials []*mesh.Credential
 }
@@ -39,7 +40,7 @@ type sceneConfig struct {
 }
 
 func (s *scene) updates() []mesh.Update {
-	out := []mesh.Update{mesh.SetTrust{Trust: s.Trust}, mesh.SetVIPs{VIPs: s.VIPs}}
+	out := []mesh.Update{mesh.SetTrust{Trust: s.Trust}, mesh.SetVIPs{VIPs: s.VIPs}, mesh.SetLax{Lax: s.Lax}}
 	for _, source := range mesh.Sources {
 		out = append(out, mesh.Synced{Source: source})
 	}

@@ -105,6 +105,8 @@ func hasPodLabels(selector, of map[string]string) bool {
 type selector struct {
 	subset    *rule.Subset
 	fallbacks []*rule.Subset
+	// onlyMeshed omits the endpoints that would get plaintext.
+	onlyMeshed bool
 }
 
 func selectorOf(rules rule.Effective, destination string) selector {

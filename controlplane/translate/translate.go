@@ -92,7 +92,7 @@ func Inbound(t *mesh.Trust, w *mesh.Workload, services []*mesh.Service, guard ru
 
 // InboundWith is [Inbound] for a workload whose Sidecar has ingress listeners, or whose Services have idle timeouts.
 func InboundWith(t *mesh.Trust, w *mesh.Workload, services []*mesh.Service, listeners []rule.Ingress, idle ApplicationIdle, guard rule.Guard) Resources {
-	out, ports := Resources{}, withListeners(appPorts(w, services), listeners)
+	out, ports := Resources{}, withListeners(appPorts(w, services), listeners, guard.Lax)
 	for _, p := range ports {
 		p.idle = idle[p.number]
 	}

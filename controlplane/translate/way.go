@@ -2,6 +2,7 @@ package translate
 
 import (
 	"fmt"
+	"reflect"
 	"slices"
 	"strings"
 
@@ -40,8 +41,10 @@ type Way struct {
 	// owners are those of the hosts on its port.
 	owners *owners.Port
 	rights hostowners.Gateway
-	// extensions are set by [Extend].
+	// extensions, lax and unlisted are set by [Extend]. unlisted are the hosts without a site, for which inserted filters run too.
 	extensions envoyfilter.Applied
+	lax        bool
+	unlisted   []string
 }
 
 // Encrypted tells whether clients speak TLS there.
@@ -61,6 +64,10 @@ type Site struct {
 	httpsPort uint32
 	// namespaces are those of the objects that name the host, with repetitions.
 	namespaces []string
+	// origin is the wildcard site from which hostOwners has split this one, if any.
+	origin mesh.Host
+	// patches are the route settings that apply to it, in order. [Extend] sets them.
+	patches []envoyfilter.Route
 }
 
 // Bound are rules, and the gateway objects that bind them to a site.
@@ -76,7 +83,7 @@ type Bound struct {
 func (s *Site) Same(o *Site) bool {
 	return s.Host == o.Host && s.Redirect == o.Redirect && s.httpsPort == o.httpsPort && slices.EqualFunc(s.Routes, o.Routes, func(a, b Bound) bool {
 		return a.Rules == b.Rules && a.tier == b.tier && a.grpcWeb == b.grpcWeb && slices.Equal(a.By, b.By)
-	})
+	}) && reflect.DeepEqual(s.patches, o.patches)
 }
 
 // Refused is what of a gateway object is not served, and why.

@@ -14,7 +14,7 @@ import (
 // joinAdmissions keeps [Snapshot.Admissions] current.
 func (f *folding) joinAdmissions() {
 	s, due := &f.state, f.touched
-	if all := f.old.Principals() != s.Principals(); all || !f.old.Access.Same(s.Access) {
+	if all := f.old.Principals() != s.Principals() || f.old.Lax != s.Lax; all || !f.old.Access.Same(s.Access) {
 		due = maps.Clone(due)
 		for name, service := range s.Services.All() {
 			if service.Export != nil && (all || f.old.gatesOf(name.Namespace) != s.gatesOf(name.Namespace)) {
@@ -53,7 +53,7 @@ func (s *Snapshot) admissionOf(name mesh.ServiceName) *admission.Summary {
 	for _, w := range backends.Instances {
 		var guard rule.Guard
 		if !w.Bare {
-			guard.Said = rule.GuardFor(w.LabelSets(), gates, s.Mesh).Said
+			guard.Said = rule.GuardFor(s.Injected(w).LabelSets(), gates, s.Mesh).Said
 		}
 		if !slices.ContainsFunc(guards, guard.Same) {
 			guards = append(guards, guard)

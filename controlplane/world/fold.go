@@ -161,6 +161,8 @@ func (f *folding) apply(u mesh.Update) {
 		f.state.Upgraded = u.Upgraded
 	case mesh.SetUnguarded:
 		f.state.Unguarded = u.Unguarded
+	case mesh.SetLax:
+		f.state.Lax = u.Lax
 	case mesh.SetDrained:
 		f.setDrained(u)
 	case mesh.SetKeys:

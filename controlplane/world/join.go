@@ -73,7 +73,7 @@ func (f *folding) changed() bool {
 		a.Imports.Same(b.Imports) && a.Lingering.Same(b.Lingering) && a.Rules.Same(b.Rules) && a.Findings.Same(b.Findings) && a.Keys.Same(b.Keys) && a.VIPs.Same(b.VIPs) &&
 		a.Placements.Same(b.Placements) && a.Credentials.Same(b.Credentials) && a.Secrets.Same(b.Secrets) && slices.Equal(a.Zones, b.Zones) && a.Ready == b.Ready &&
 		a.EdgePorts.Same(b.EdgePorts) && a.Endpoints.Same(b.Endpoints) && a.AllocatedVIPs.Same(b.AllocatedVIPs) && a.GatewayAPI.Same(b.GatewayAPI)
-	return !same || !a.Rejected.Same(b.Rejected) || a.Upgraded != b.Upgraded || a.Unguarded != b.Unguarded || a.Drained != b.Drained || f.trust
+	return !same || !a.Rejected.Same(b.Rejected) || a.Upgraded != b.Upgraded || a.Unguarded != b.Unguarded || a.Lax != b.Lax || a.Drained != b.Drained || f.trust
 }
 
 // define puts services together with their exports.

@@ -39,7 +39,7 @@ func (s *Snapshot) SecretNames(gateway *mesh.Workload) []string {
 		}
 	}
 	for object, p := range s.Originating.All() {
-		if mesh.InNamespace(gateway.Name.Namespace, object.Namespace) && mesh.SelectedAny(p.Selector, gateway.LabelSets()) {
+		if mesh.InNamespace(gateway.Name.Namespace, object.Namespace) && mesh.SelectedAny(p.Selector, s.Injected(gateway).LabelSets()) {
 			for _, name := range p.Credentials() {
 				names = append(names, name, name+mesh.CASecretSuffix)
 			}

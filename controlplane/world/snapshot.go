@@ -45,6 +45,8 @@ type Snapshot struct {
 	Upgraded bool
 	// Unguarded is that of [mesh.SetUnguarded].
 	Unguarded bool
+	// Lax is that of [mesh.SetLax]. See [Snapshot.StrictGuards].
+	Lax bool
 	// Drained is set while this cluster is drained.
 	Drained bool
 	// Lingering are the servers that have just gone, of each service that has any.

@@ -32,7 +32,7 @@ func (f *folding) joinStrictExports() {
 	for name := range f.touched {
 		update(name)
 	}
-	if f.old.Mesh != s.Mesh || f.old.Upgraded != s.Upgraded || f.modesChanged() {
+	if f.old.Mesh != s.Mesh || f.old.Upgraded != s.Upgraded || f.old.Lax != s.Lax || f.modesChanged() {
 		for name := range s.Services.Keys() {
 			update(name)
 		}
@@ -72,7 +72,7 @@ func (s *Snapshot) isStrictExport(name mesh.ServiceName) bool {
 			return false
 		}
 		if i == 0 || w.Name.Namespace != instances[i-1].Name.Namespace || !maps.Equal(w.Labels, instances[i-1].Labels) {
-			guard = rule.GuardFor(w.LabelSets(), rule.LevelsOf(w.Name.Namespace, s.Mesh, s.Access.At), s.Mesh)
+			guard = rule.GuardFor(s.Injected(w).LabelSets(), rule.LevelsOf(w.Name.Namespace, s.Mesh, s.Access.At), s.Mesh)
 		}
 		for _, port := range service.Ports {
 			if !edgeproxy.Denied(guard, service.TargetPortAt(w, port)) {

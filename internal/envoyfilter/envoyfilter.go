@@ -46,10 +46,13 @@ type Message struct {
 	Value   []byte
 }
 
+// Patch identifies an entry of configPatches.
+type Patch struct{ Object, Path string }
+
 // Filter is an HTTP filter to insert.
 type Filter struct {
 	Match
-	Path   string // of the patch
+	Patch
 	Name   string
 	Kind   Kind
 	Config Message
@@ -76,11 +79,14 @@ const (
 // Route has header changes and per-route settings of filters.
 type Route struct {
 	Match
+	Patch
 	Level Level
 	// Fields are those of a Route, at every level.
 	Fields []byte
 	// Disables has the filters that it configures, by name. The value is true for those that it disables with a FilterConfig.
 	Disables map[string]bool
+	// Enables are the filters that it configures without disabling them in any way.
+	Enables []string
 }
 
 // Tuning has settings of listeners. Each field is a part of the named message, or nil.
@@ -109,6 +115,8 @@ type Match struct {
 	Gateway, PortName string
 	// Host is that of a gateway's virtual host, and Route the name of a route.
 	Host, Route string
+	// AnyDomain is set if Host may be any domain of the virtual host, and not only the one that names it.
+	AnyDomain bool
 	// Action is ROUTE, REDIRECT or DIRECT_RESPONSE.
 	Action string
 }

@@ -8,7 +8,6 @@ import (
 	"strconv"
 	"strings"
 
-	"isthmus.dev/isthmus/internal/istiotrust"
 	"isthmus.dev/isthmus/internal/settings"
 )
 
@@ -123,12 +122,7 @@ func (g *Guard) Selects(p Pod, roots []string) bool {
 	if p.Gateway && g.noGateways || !p.Gateway && g.noSidecars || g.Namespace != p.Namespace && !slices.Contains(roots, g.Namespace) {
 		return false
 	}
-	// Istio's injector adds these labels, so selectors may rely on them.
-	all := map[string]string{
-		istiotrust.Label:                  istiotrust.Mutual,
-		"service.istio.io/canonical-name": cmp.Or(p.Labels["app.kubernetes.io/name"], p.Labels["app"]),
-	}
-	maps.Copy(all, p.Labels)
+	all := Injected(p.Labels, "", p.Gateway)
 	for key, want := range g.Labels {
 		if value, set := all[key]; !set || value != want {
 			return false

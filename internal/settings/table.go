@@ -51,6 +51,9 @@ var (
 	RequireGuards = row(Setting{Field: "requireGuards", Type: Bool,
 		Default: "true, except in [upgraded clusters](../security.md#defaults-of-upgraded-clusters)",
 		Doc:     "`true` denies the pods that an [unenforced guard](../security.md#unenforced-guards) selects."})
+	StrictGuards = row(Setting{Field: "strictGuards", Type: Bool,
+		Default: "true, except in [upgraded clusters](../security.md#defaults-of-upgraded-clusters)",
+		Doc:     "`true` closes a path whose TLS setting cannot be met, and [matches guards as Istio does](../security.md#strict-guards)."})
 	LuaNamespaces = row(Setting{Field: "luaNamespaces", Type: List, Default: "none",
 		Doc: "The namespaces whose [EnvoyFilters](envoyfilter.md#lua) may have Lua, which can read the keys of the proxies that run it."})
 	WaiveGuard = row(Setting{Key: "isthmus.dev/waive-guard", Type: Bool, Lenient: true, Default: "false",

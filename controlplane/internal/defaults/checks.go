@@ -4,9 +4,11 @@ import (
 	"maps"
 	"slices"
 
+	"isthmus.dev/isthmus/controlplane/analyze"
 	"isthmus.dev/isthmus/controlplane/internal/edgeproxy"
 	"isthmus.dev/isthmus/controlplane/internal/platform"
 	"isthmus.dev/isthmus/controlplane/world"
+	"isthmus.dev/isthmus/internal/guard"
 	"isthmus.dev/isthmus/internal/health"
 	"isthmus.dev/isthmus/internal/several"
 	"isthmus.dev/isthmus/mesh"
@@ -18,8 +20,15 @@ const maxNamed = 20
 
 // Checks warns of each earlier default that is in force without the user's choice, and names what the new one would deny.
 func Checks(s *world.Snapshot, settings platform.Settings) (checks []health.Check) {
+	if names := needStrictGuards(s); len(names) > 0 {
+		checks = append(checks, health.Check{
+			ID: "strict-guards", Status: health.Warn,
+			Message: "traffic may pass without its TLS or its guard; a new installation would enforce " + several.Of(names, maxNamed),
+			Hint:    "review the findings " + guard.CodeLax + " of 'isthmus analyze -A'; then set strictGuards: true in MeshSettings",
+		})
+	}
 	if !s.Upgraded {
-		return nil
+		return checks
 	}
 	// An explicit false is no sign of a choice: helm upgrade --reuse-values copies it from the earlier chart's defaults.
 	if settings.AdminAccess.Review != nil && !settings.AdminAccess.Required {
@@ -45,6 +54,25 @@ func Checks(s *world.Snapshot, settings platform.Settings) (checks []health.Chec
 	return checks
 }
 
+// needStrictGuards returns the objects whose effect strictGuards would change, sorted, unless the user has chosen a value.
+func needStrictGuards(s *world.Snapshot) (names []string) {
+	if !s.Lax || s.Mesh != nil && s.Mesh.StrictGuards != nil {
+		return nil
+	}
+	analyzer := analyze.New(s)
+	for name, value := range s.Objects.All() {
+		o, ok := (*value).(*rule.Object)
+		if !ok || o.Route != nil || o.Routes() != nil && !o.Routes().Sources.Labels { // routes are the costliest to analyze
+			continue
+		}
+		if slices.ContainsFunc(analyzer.Object(name), func(f mesh.Finding) bool { return f.Code == guard.CodeLax }) {
+			names = append(names, name.String())
+		}
+	}
+	slices.Sort(names)
+	return names
+}
+
 // relyOnEdgeTrust returns the exports and policies that admit edge proxies only because the cluster trusts them, sorted.
 func relyOnEdgeTrust(s *world.Snapshot) []string {
 	principals := s.Principals()
@@ -59,7 +87,7 @@ func relyOnEdgeTrust(s *world.Snapshot) []string {
 				continue
 			}
 			levels := rule.LevelsOf(w.Name.Namespace, s.Mesh, s.Access.At)
-			guard := principals.Resolve(rule.GuardFor(w.LabelSets(), levels, s.Mesh))
+			guard := principals.Resolve(rule.GuardFor(s.Injected(w).LabelSets(), levels, s.Mesh))
 			for _, port := range service.Ports {
 				strict := edgeproxy.Denied(guard, service.TargetPortAt(w, port))
 				if w.Ingress {

@@ -1,5 +1,5 @@
 // Package defaults decides which security defaults a cluster has. A new installation requires the admin permission, treats
-// edge proxies as clients without identity, and denies the pods of unenforced guards.
+// edge proxies as clients without identity, denies the pods of unenforced guards, and has strictGuards.
 // An upgraded cluster does not until its user chooses to.
 //
 // The decision comes from the stored state, because Helm and GitOps tools cannot tell an installation from an upgrade alike.
@@ -23,10 +23,10 @@ import (
 // Directory, below the data directory, holds the decision.
 const Directory = "defaults"
 
-// The file holds the generation of the defaults that the cluster was installed with. Release 0.4.0 wrote unguarded.
+// The file holds the generation of the defaults that the cluster was installed with. Release 0.4.0 wrote unguarded, and 0.5.0 lax.
 const (
-	file                         = "generation"
-	original, unguarded, current = "1", "2", "3"
+	file                              = "generation"
+	original, unguarded, lax, current = "1", "2", "3", "4"
 )
 
 // RequireGuards reports whether the cluster was installed with the default that denies the pods of unenforced guards. Any replica
@@ -55,7 +55,8 @@ func Load(ctx context.Context, dataDir string, settings *platform.Settings, stat
 	if settings.DefaultAdminAccess {
 		settings.AdminAccess.Required = !upgraded
 	}
-	return state.Send(ctx, mesh.SetUpgraded{Upgraded: upgraded}, mesh.SetUnguarded{Unguarded: upgraded || generation == unguarded})
+	return state.Send(ctx, mesh.SetUpgraded{Upgraded: upgraded}, mesh.SetUnguarded{Unguarded: upgraded || generation == unguarded},
+		mesh.SetLax{Lax: upgraded || generation == unguarded || generation == lax})
 }
 
 // decide returns the stored generation, and stores one if there is none. Only an earlier release can have left a

@@ -2,6 +2,7 @@ package defaults
 
 import (
 	"context"
+	"errors"
 	"net/netip"
 	"os"
 	"path/filepath"
@@ -130,6 +131,34 @@ func TestOnlyNewInstallationsRequireGuards(t *testing.T) {
 		})
 		if err != nil || got != c.want {
 			t.Errorf("with %q in %q: got %t, %v; want %t", c.content, c.path, got, err, c.want)
+		}
+	}
+}
+
+func TestEveryEarlierReleaseIsWarnedUntilItChoosesStrictGuards(t *testing.T) {
+	for _, c := range []struct {
+		generation, settings string
+		strict, warned       bool
+	}{
+		{"1", "", false, true}, {"2", "", false, true}, {"3", "requireGuards: true", false, true}, {current, "", true, false},
+		{"3", "strictGuards: true", true, false}, {"3", "strictGuards: false", false, false}, {current, "strictGuards: false", false, false},
+	} {
+		dir, s := t.TempDir(), &state{}
+		if err := errors.Join(os.Mkdir(filepath.Join(dir, Directory), 0o700),
+			os.WriteFile(filepath.Join(dir, Directory, file), []byte(c.generation), 0o600),
+			Load(t.Context(), dir, &platform.Settings{}, s)); err != nil {
+			t.Fatal(err)
+		}
+		objects, _ := config.Decode([]config.File{{Name: "test.yaml", Data: []byte(`
+{apiVersion: isthmus.dev/v1alpha1, kind: MeshSettings, metadata: {name: default, namespace: isthmus-system}, spec: {` + c.settings + `}}
+---
+{apiVersion: networking.istio.io/v1, kind: Sidecar, metadata: {name: web}, spec: {workloadSelector: {labels: {app: web}},
+  ingress: [{port: {number: 80, protocol: HTTPS}, tls: {mode: SIMPLE}}]}}`)}}, "shop")
+		snapshot := analyze.Applied(s.Folded, objects).Snapshot()
+		checks := Checks(snapshot, platform.Settings{})
+		warned := len(checks) == 1 && strings.HasSuffix(checks[0].Message, "Sidecar shop/web")
+		if snapshot.StrictGuards() != c.strict || warned != c.warned {
+			t.Errorf("%+v: strict is %t, checks %v", c, snapshot.StrictGuards(), checks)
 		}
 	}
 }

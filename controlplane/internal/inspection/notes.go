@@ -116,7 +116,7 @@ func (r *report) noteCoverage(asked, span time.Duration, connected map[string]bo
 	}
 	var bare, offline, disabled, shared []string
 	for _, w := range r.instances {
-		said := rule.SaidFor(w.LabelSets(), rule.LevelsOf(w.Name.Namespace, s.Mesh, s.Reports.At))
+		said := rule.SaidFor(s.Injected(w).LabelSets(), rule.LevelsOf(w.Name.Namespace, s.Mesh, s.Reports.At))
 		switch {
 		case w.Bare:
 			bare = append(bare, w.Name.Name)

@@ -75,7 +75,6 @@ func (p Plan) addressesWon(h *translate.Host, port uint32, view string) []*trans
 // listenAtAddresses renews the listeners of the addresses that rebuilt hosts claim or claimed, and of those with another owner.
 // before are the hosts as they were.
 func (st *step) listenAtAddresses(before pmap.Map[mesh.Host, built], rebuilt map[mesh.Host]bool) {
-	st.trackRanges(rebuilt)
 	stale := map[netip.Addr]*claimed{}
 	touch := func(address netip.Addr) *claimed {
 		if stale[address] == nil {

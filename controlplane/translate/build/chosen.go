@@ -119,7 +119,7 @@ func (p Plan) forSome(b *built, w *mesh.Workload, view string) *forSome {
 	if !h.Sees(view) {
 		return nil
 	}
-	labels := topology.Of(p.seen.Identity, w)
+	labels := topology.Of(p.seen.Identity, p.seen.Injected(w))
 	rules, find, of := h.ForWorkload(view, labels), forClient(finder(p.hosts, view, labels), w), choice{view: view}
 	of.matches = rules.Chosen()
 	selected := rules.Selected() != ""

@@ -13,7 +13,7 @@ func (p Plan) selectingLabels(w *mesh.Workload, host mesh.Host) map[string]strin
 	if p.labelled.At(host) == nil {
 		return nil
 	}
-	for _, labels := range w.LabelSets() {
+	for _, labels := range p.seen.Injected(w).LabelSets() {
 		if h, rules := finder(p.hosts, translate.GatewayView(w.Name.Namespace), labels)(host); h != nil && rules.Selected() != "" {
 			return labels
 		}

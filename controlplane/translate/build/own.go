@@ -52,8 +52,10 @@ func (p Plan) inputs(name mesh.WorkloadName, had Own) Own {
 	next.gates = gates(p.seen, name.Namespace)
 	next.view = p.seen.Scopes.View(name.Namespace, nil)
 	if next.workload != nil {
-		next.zone, next.view = next.workload.Zone, p.seen.Scopes.View(name.Namespace, next.workload.Labels)
-		if next.guard = had.guard; next.gates != had.gates || next.principals != had.principals || had.workload == nil || !maps.Equal(next.workload.Labels, had.workload.Labels) {
+		if next.zone = next.workload.Zone; p.seen.Scopes != nil {
+			next.view = p.seen.Scopes.View(name.Namespace, p.seen.Injected(next.workload).Labels)
+		}
+		if next.guard = had.guard; had.guard.Lax != p.self.Lax || next.gates != had.gates || next.principals != had.principals || had.workload == nil || !maps.Equal(next.workload.Labels, had.workload.Labels) {
 			next.guard = Guard(p.seen, next.workload)
 		}
 	}
@@ -68,7 +70,7 @@ func (p Plan) clientSide(next *Own, namespace string, had Own) {
 	if next.workload != nil {
 		next.chosen = p.choose(next.workload, next.view, had)
 	}
-	next.confine(p.seen, p.self.Scope(next.view), p.rangesFor(next.view), namespace, had)
+	next.confine(p.seen, p.self.Scope(next.view), p.rangesFor(next.view, next.workload), namespace, had)
 }
 
 // sameServerSide reports whether two sidecars' inbound resources have the same inputs.
@@ -170,7 +172,8 @@ func gates(s *world.Snapshot, namespace string) rule.Levels[rule.Gate] {
 
 // Guard is what is in force for the calls to a workload.
 func Guard(s *world.Snapshot, w *mesh.Workload) rule.Guard {
-	g := rule.GuardFor(w.LabelSets(), gates(s, w.Name.Namespace), s.Mesh)
+	g := rule.GuardFor(s.Injected(w).LabelSets(), gates(s, w.Name.Namespace), s.Mesh)
+	g.Lax = !s.StrictGuards()
 	g.Gateway.ProxyProtocol = g.Gateway.ProxyProtocol || w.ProxyProtocol
 	return s.Principals().Resolve(g.ForProxy(w.Ingress, s.Mesh, !s.Unguarded))
 }

@@ -30,7 +30,7 @@ type step struct {
 
 // membership renews what follows from the federation document, and from what counts for the whole mesh.
 func (st *step) membership() {
-	if st.old.Identity == st.new.Identity && st.old.Mesh == st.new.Mesh && st.old.Scopes == st.new.Scopes {
+	if st.old.Identity == st.new.Identity && st.old.Mesh == st.new.Mesh && st.old.Scopes == st.new.Scopes && st.old.Lax == st.new.Lax {
 		return
 	}
 	st.self = selfOf(st.new)
@@ -68,6 +68,7 @@ func (st *step) mark() {
 		}
 	}
 	if failureDetection(st.old) != failureDetection(st.new) || !reflect.DeepEqual(st.old.Mesh.Owners(), st.new.Mesh.Owners()) ||
+		st.old.StrictGuards() != st.new.StrictGuards() ||
 		!sameSelf(st.old.Identity, st.new.Identity) || !slices.Equal(st.old.Roots(), st.new.Roots()) || st.old.Scopes != st.new.Scopes ||
 		st.old.Mesh.PathNormalization() != st.new.Mesh.PathNormalization() || st.old.Mesh.ProtocolSettings() != st.new.Mesh.ProtocolSettings() ||
 		!reflect.DeepEqual(st.old.Mesh.LocalityDefaults(), st.new.Mesh.LocalityDefaults()) ||
@@ -214,6 +215,7 @@ func (st *step) renewHosts() {
 		}
 	}
 	st.hosts, st.labelled = done.Map(), labelled.Map()
+	st.trackRanges(relist)
 	st.listenAtAddresses(before, rebuild)
 	st.rebuilt, st.done = rebuild, relist
 }
@@ -308,7 +310,7 @@ func selfOf(s *world.Snapshot) translate.Self {
 		self.SecondRoot = roots[1]
 	}
 	self.Paths, self.Protocols = s.Mesh.PathNormalization(), s.Mesh.ProtocolSettings()
-	self.FailureDetection = failureDetection(s)
+	self.FailureDetection, self.Lax = failureDetection(s), !s.StrictGuards()
 	return self
 }
 

@@ -31,8 +31,8 @@ func (st *step) retell() {
 // tell makes what a workload is to have of what it had.
 func (p Plan) tell(name mesh.WorkloadName, names string, had told) told {
 	var labels []map[string]string
-	if w := p.seen.Workloads.At(name); w != nil {
-		labels = w.LabelSets()
+	if w := p.seen.Workloads.At(name); w != nil && p.seen.Reports.Len() > 0 {
+		labels = p.seen.Injected(w).LabelSets()
 	}
 	next := told{said: rule.SaidFor(labels, rule.LevelsOf(name.Namespace, p.seen.Mesh, p.seen.Reports.At)), mesh: p.seen.Mesh, names: names}
 	if next.said == had.said && next.mesh == had.mesh && names == had.names {

@@ -511,6 +511,7 @@
   spec:
     trustDomain: corp.example
     requireGuards: true
+    strictGuards: true
     luaNamespaces: [shop]
     tcpKeepalive: {time: 10s, interval: 5s, probes: 3}
     defaultConfig: {tracing: {sampling: 5, customTags: {a: {literal: {value: b}}, c: {environment: {name: D, defaultValue: e}}}}}

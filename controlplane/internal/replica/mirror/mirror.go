@@ -28,6 +28,7 @@ type Change struct {
 const (
 	kindTrust      = "trust"
 	kindUpgraded   = "upgraded"
+	kindLax        = "lax"
 	kindUnguarded  = "unguarded"
 	kindDrained    = "drained"
 	kindVIP        = "vip"
@@ -87,6 +88,9 @@ func Diff(old, next *world.Snapshot, kubeletHealth bool) ([]Change, error) {
 	}
 	if !old.Ready || old.Upgraded != next.Upgraded { // a complete state always has this entry
 		put(&e, kindUpgraded, "", &next.Upgraded)
+	}
+	if !old.Ready || old.Lax != next.Lax {
+		put(&e, kindLax, "", &next.Lax)
 	}
 	if !old.Ready || old.Unguarded != next.Unguarded {
 		put(&e, kindUnguarded, "", &next.Unguarded)

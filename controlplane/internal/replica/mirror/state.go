@@ -96,6 +96,7 @@ func (s *State) Apply(ctx context.Context, changes []Change, complete bool) erro
 	if complete {
 		b.emit(mesh.SetUpgraded{Upgraded: true}) // stays if the leader's release does not know that entry
 		b.emit(mesh.SetUnguarded{Unguarded: true})
+		b.emit(mesh.SetLax{Lax: true})
 		gone := maps.Clone(s.entries)
 		for _, c := range changes {
 			delete(gone, c.Entry)
@@ -171,6 +172,8 @@ func (b *batch) add(c Change) error {
 		return decode(c, func(_ string, upgraded *bool) { b.emit(mesh.SetUpgraded{Upgraded: upgraded == nil || *upgraded}) })
 	case kindUnguarded:
 		return decode(c, func(_ string, is *bool) { b.emit(mesh.SetUnguarded{Unguarded: is == nil || *is}) })
+	case kindLax:
+		return decode(c, func(_ string, is *bool) { b.emit(mesh.SetLax{Lax: is == nil || *is}) })
 	case kindDrained:
 		return decode(c, func(_ string, drained *bool) { b.emit(mesh.SetDrained{Drained: orZero(drained)}) })
 	case kindVIP:

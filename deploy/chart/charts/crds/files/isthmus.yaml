@@ -744,6 +744,11 @@ spec:
                 nullable: true
                 x-kubernetes-preserve-unknown-fields: true
                 type: boolean
+              strictGuards:
+                description: "`true` closes a path whose TLS setting cannot be met, and matches guards as Istio does. Default: true, except in upgraded clusters."
+                nullable: true
+                x-kubernetes-preserve-unknown-fields: true
+                type: boolean
               tcpKeepalive:
                 description: "TCP keepalive for connections to services."
                 nullable: true

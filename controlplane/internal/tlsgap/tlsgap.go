@@ -1,0 +1,20 @@
+// Package tlsgap describes the servers at which a DestinationRule's TLS mode cannot be met.
+package tlsgap
+
+import (
+	"net/netip"
+
+	"isthmus.dev/isthmus/rule"
+)
+
+// Gap is a server that would get plaintext in spite of Demand.
+type Gap struct {
+	Demand *rule.ClientTLS
+	// Server names it for people.
+	Server string
+	// Prefix and Port are set if clients connect to the server's own address, and not through the host's Envoy cluster.
+	Prefix netip.Prefix
+	Port   uint32
+	// Shared is set if that address may be another namespace's too, so that it is not closed for every client.
+	Shared bool
+}

@@ -1,0 +1,76 @@
+package translate
+
+import (
+	"net/netip"
+	"slices"
+
+	"isthmus.dev/isthmus/controlplane/internal/istiopeers"
+	"isthmus.dev/isthmus/controlplane/internal/tlsgap"
+	"isthmus.dev/isthmus/mesh"
+	"isthmus.dev/isthmus/rule"
+)
+
+// tlsDemand returns this cluster's TLS settings for a port and subset, or nil if they allow plaintext.
+func (h *Host) tlsDemand(rules rule.Effective, p mesh.Port, subset string) *rule.ClientTLS {
+	if t := rules.Settings(p.Number, subsetOf(subset), h.Self.Cluster).TLS; t != nil && t.Mode != rule.ClearText {
+		return t
+	}
+	return nil
+}
+
+// onlyMeshed reports whether endpoints that cannot use the mesh's mTLS must get no traffic.
+func (h *Host) onlyMeshed(rules rule.Effective, p mesh.Port, subset string) bool {
+	t := h.tlsDemand(rules, p, subset)
+	return !h.Self.Lax && t != nil && t.Mode == rule.SidecarTLS
+}
+
+// meshed reports whether clients use mTLS with a workload.
+func (s Self) meshed(w *mesh.Workload) bool { return !w.Bare || s.istio != "" && istiopeers.Is(w) }
+
+// TLSGaps returns the servers at which the TLS modes of the rules cannot be met, with or without strictGuards.
+func (h *Host) TLSGaps(rules rule.Effective) (out []tlsgap.Gap) {
+	for _, p := range h.Ports {
+		for _, subset := range rules.Subsets() {
+			t := h.tlsDemand(rules, p, subset)
+			if t == nil {
+				continue
+			}
+			if subset == "" && h.Outside != nil && h.Outside.KeepsDestination {
+				for _, r := range h.Outside.Ranges {
+					out = append(out, tlsgap.Gap{Demand: t, Server: r.String(), Prefix: r, Port: p.Number, Shared: !r.IsSingleIP()})
+				}
+			}
+			for i := range h.Exporters {
+				out = append(out, h.gapsOf(&h.Exporters[i], p, selectorOf(rules, subset), t)...)
+			}
+		}
+	}
+	return out
+}
+
+func (h *Host) gapsOf(e *Exporter, p mesh.Port, part selector, t *rule.ClientTLS) (out []tlsgap.Gap) {
+	has := func(zone string, labels map[string]string) bool {
+		return inSubset(part.subset, e.Cluster, mesh.Locality{Region: e.Region, Zone: zone}, labels)
+	}
+	direct := !h.ClusterSet && e.Local != nil && e.Local.Headless && part.subset == nil
+	switch {
+	case t.Encrypts() && !direct: // the Envoy cluster originates TLS
+	case h.Plain():
+		out = append(out, tlsgap.Gap{Demand: t, Server: string(h.Name)})
+	case e.Remote != nil && slices.ContainsFunc(e.Remote.Slots, func(s mesh.Slot) bool { return s.Edge && has(s.Zone, s.Labels) }):
+		out = append(out, tlsgap.Gap{Demand: t, Server: "pods of " + string(h.Name) + " in cluster " + string(e.Cluster)})
+	case e.Backends != nil && e.Backends.Bare:
+		for _, w := range e.Backends.Instances {
+			if h.Self.meshed(w) || !w.Address.IsValid() || !has(w.Zone, w.Labels) {
+				continue
+			}
+			gap := tlsgap.Gap{Demand: t, Server: w.Name.Name + " of " + string(h.Name)}
+			if direct {
+				gap.Shared = w.HostNetwork || w.Node == ""
+				gap.Prefix, gap.Port = netip.PrefixFrom(w.Address, w.Address.BitLen()), w.TargetPort(p)
+			}
+			out = append(out, gap)
+		}
+	}
+	return out
+}
