@@ -10,6 +10,7 @@ import (
 
 	"isthmus.dev/isthmus/config"
 	"isthmus.dev/isthmus/internal/envoyfilter"
+	"isthmus.dev/isthmus/internal/guard"
 	"isthmus.dev/isthmus/internal/istioinstall"
 	"isthmus.dev/isthmus/internal/istiotrust"
 	"isthmus.dev/isthmus/internal/output"
@@ -218,6 +219,9 @@ func (p *planner) checkObjects() {
 	}
 	for _, f := range p.input.Findings {
 		f.Fix = cmp.Or(f.Fix, usualFix[f.Code])
+		if p.hasIstio && (f.Code == guard.CodeMisses || f.Code == guard.CodeUnmetTLS || f.Code == guard.CodeLax) {
+			f.Level = mesh.LevelError // the move can lose a protection, or the traffic
+		}
 		kind, name, _ := strings.Cut(f.Object, " ")
 		namespace, _, named := strings.Cut(name, "/")
 		everywhere := !named || slices.Contains(roots, namespace) && slices.Contains(meshWideKinds, kind)

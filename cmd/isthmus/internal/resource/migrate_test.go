@@ -319,6 +319,17 @@ func TestMigrateIsNeverReadyOnBadInput(t *testing.T) {
 		"no root":       {func(c *istioCluster) { c.Root = nil }, istioinstall.RootMap, false},
 		"no federation": {func(c *istioCluster) { c.TrustDomain = "" }, "no federation", false},
 		"root policy":   {func(c *istioCluster) { c.objects = invalid("istio-system") }, "PERMIT", false},
+		"a guard that misses": {func(c *istioCluster) {
+			c.pods = append(c.pods, istioinstall.Pod{Namespace: "istio-system", Name: "public", Role: istioinstall.IstioIngress})
+			c.objects = istioObject("networking", "Gateway", "istio-system", "a",
+				"{selector: {app: public}, servers: [{port: {number: 80, name: http, protocol: HTTP}, hosts: ['*']}]}") +
+				istioObject("security", "AuthorizationPolicy", "istio-system", "a",
+					"{selector: {matchLabels: {app: public}}, action: DENY, rules: [{to: [{operation: {ports: ['8080']}}]}]}")
+		}, "has the port 8080", false},
+		"unmet TLS": {func(c *istioCluster) {
+			c.objects = istioObject("networking", "Sidecar", "istio-system", "a",
+				"{workloadSelector: {labels: {app: a}}, ingress: [{port: {number: 80, protocol: HTTPS}, tls: {mode: SIMPLE}}]}")
+		}, "port 80 is closed", false},
 		"DISABLE": {func(c *istioCluster) {
 			c.objects = istioObject("security", "PeerAuthentication", "shop", "a", "{mtls: {mode: DISABLE}}")
 		},
