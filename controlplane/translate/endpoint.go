@@ -150,10 +150,9 @@ func (r ranking) candidates(d Destination) []candidate {
 			continue
 		}
 		of, port, first := h, p, len(all)
-		part.onlyMeshed = h.onlyMeshed(rules, p, subset)
+		part.onlyMeshed = d.onlyMeshedAt(e)
 		if e.standIn != nil {
 			of, port = e.standIn.Host, e.standIn.Port
-			part.onlyMeshed = part.onlyMeshed || of.onlyMeshed(e.standIn.Rules, port, e.standIn.Subset)
 		}
 		if e.Local != nil {
 			all = append(all, localEndpoints(of, e, port, part)...)

@@ -24,7 +24,7 @@ const (
 )
 
 // retryTarget decides for all clients of a route. Package build links a host again when [eligibility.Ready] changes for a
-// whole port, or [eligibility.SpansZones] does. Subsets and variants therefore count exporters whatever their readiness.
+// whole port, or [eligibility.SpansZones] does. A destination with fewer endpoints therefore counts unready exporters too.
 func (d Destination) retryTarget() retryTarget {
 	h := d.Host
 	if !d.Port.CarriesHTTP() || h.Plain() {
@@ -33,7 +33,7 @@ func (d Destination) retryTarget() retryTarget {
 	if len(h.Exporters) < 2 {
 		return nextZone
 	}
-	r, exact := h.ranking(d.Rules, d.Port.ForRequests(), d.Subset), d.Subset == "" && h.variant == ""
+	r, exact := h.ranking(d.Rules, d.Port.ForRequests(), d.Subset), d.Subset == "" && h.variant == "" && !d.onlyMeshed()
 	if r.lb != nil && len(r.lb.Distribute) > 0 {
 		return samePriority
 	}

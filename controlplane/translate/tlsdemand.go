@@ -19,9 +19,14 @@ func (h *Host) tlsDemand(rules rule.Effective, p mesh.Port, subset string) *rule
 }
 
 // onlyMeshed reports whether endpoints that cannot use the mesh's mTLS must get no traffic.
-func (h *Host) onlyMeshed(rules rule.Effective, p mesh.Port, subset string) bool {
-	t := h.tlsDemand(rules, p, subset)
-	return !h.Self.Lax && t != nil && t.Mode == rule.SidecarTLS
+func (d Destination) onlyMeshed() bool {
+	t := d.Host.tlsDemand(d.Rules, d.Port, d.Subset)
+	return !d.Host.Self.Lax && t != nil && t.Mode == rule.SidecarTLS
+}
+
+// onlyMeshedAt is onlyMeshed for one exporter, which may be that of another host.
+func (d Destination) onlyMeshedAt(e *Exporter) bool {
+	return d.onlyMeshed() || e.standIn != nil && e.standIn.onlyMeshed()
 }
 
 // meshed reports whether clients use mTLS with a workload.

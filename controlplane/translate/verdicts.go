@@ -33,6 +33,9 @@ func (r ranking) judge(d Destination, limits boundary.List) []eligibility.Verdic
 		if e.standIn != nil {
 			all[i].Port = e.standIn.Port.Number
 		}
+		if d.onlyMeshedAt(e) {
+			all[i].Meshed = func(w *mesh.Workload) bool { return h.Self.meshed(w) }
+		}
 		if e.policies != nil && q.Client == "" {
 			q.Client = h.identityOf(h.client)
 		}

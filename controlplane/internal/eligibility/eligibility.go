@@ -21,6 +21,8 @@ type Exporter struct {
 	Distance int
 	// Port is the number under which the pods serve the query's port. It differs for a service that a backend falls back on.
 	Port uint32
+	// Meshed is set if a DestinationRule demands mTLS up to the pod. It reports whether a local pod has that.
+	Meshed func(*mesh.Workload) bool
 }
 
 // Subset reports whether a destination selects an endpoint. The nil Subset selects all.
@@ -123,7 +125,7 @@ func Ready(e Exporter, subset Subset) (n int) {
 	}
 	for i := 0; e.Remote != nil && i < len(e.Remote.Slots) && n < Several; i++ {
 		slot := &e.Remote.Slots[i]
-		count(slot.Healthy > 0 && !slices.Contains(slot.Down, e.Port), slot.Zone, slot.Labels)
+		count(slot.Healthy > 0 && !slices.Contains(slot.Down, e.Port) && (e.Meshed == nil || !slot.Edge), slot.Zone, slot.Labels)
 	}
 	if e.Local == nil || e.Backends == nil {
 		return n
@@ -132,7 +134,7 @@ func Ready(e Exporter, subset Subset) (n int) {
 	for i := 0; ok && i < len(e.Backends.Instances) && n < Several; i++ {
 		w := e.Backends.Instances[i]
 		target := w.TargetPort(port)
-		count(target != 0 && w.Serves(target) && w.Address.IsValid(), w.Zone, w.Labels)
+		count(target != 0 && w.Serves(target) && w.Address.IsValid() && (e.Meshed == nil || e.Meshed(w)), w.Zone, w.Labels)
 	}
 	return n
 }
