@@ -60,6 +60,9 @@ func Close(local, remote netip.AddrPort) error {
 // for what was meant, and would destroy it (measured).
 func end(conn *netlink.Conn, request []byte) error {
 	found, err := conn.Execute(netlink.Message{Header: netlink.Header{Type: find, Flags: netlink.Request}, Data: request})
+	if errors.Is(err, unix.ENOENT) && !supported(conn, request) {
+		return unix.EOPNOTSUPP
+	}
 	if err != nil {
 		return err
 	}
@@ -73,6 +76,15 @@ func end(conn *netlink.Conn, request []byte) error {
 	copy(request[cookieOffset:], socket[cookieFound:cookieFound+cookieSize])
 	_, err = conn.Execute(netlink.Message{Header: netlink.Header{Type: destroy, Flags: netlink.Request | netlink.Acknowledge}, Data: request})
 	return err
+}
+
+// supported reports whether the kernel can look up a request's protocol. Without inet_diag or tcp_diag it returns ENOENT, as for
+// a closed connection. A dump of the sockets in no state tells the two apart.
+func supported(conn *netlink.Conn, request []byte) bool {
+	none := make([]byte, len(request))
+	copy(none, request[:2]) // the family and the protocol
+	_, err := conn.Execute(netlink.Message{Header: netlink.Header{Type: find, Flags: netlink.Request | netlink.Dump}, Data: none})
+	return err == nil
 }
 
 // encode is a struct inet_diag_req_v2 that matches one socket by its addresses alone.
