@@ -15,6 +15,12 @@ profile: ""
 # @schema {pattern: "^[a-zA-Z0-9]([-a-zA-Z0-9]*[a-zA-Z0-9])?([.][a-zA-Z0-9]([-a-zA-Z0-9]*[a-zA-Z0-9])?)*[.]?$"}
 clusterDomain: cluster.local
 
+# The `ipFamilyPolicy` of all gateway Services, including those of the Gateway API. If it is empty, an existing Service retains its policy,
+# and a new one is single-stack.
+# See docs/tasks/gateways.md#serve-ipv6-clients.
+# @schema {enum: ["", SingleStack, PreferDualStack]}
+ipFamilyPolicy: ""
+
 # Secrets with registry credentials, as names or as `{name: NAME}`. They must exist in isthmus-system and in every namespace that has sidecars.
 # @schema {items: {type: [string, object], minLength: 1, required: [name]}}
 imagePullSecrets: []

@@ -152,10 +152,9 @@ gateway:
 			gatewayService + "spec":                        "externalTrafficPolicy:Cluster ipFamilyPolicy:SingleStack loadBalancerClass:example.com/lb loadBalancerIP:192.0.2.1 loadBalancerSourceRanges:[192.0.2.0/24]",
 			gatewayService + "spec.ports.0.nodePort":       "31443",
 		}},
-		{"gateways are dual-stack", "", map[string]string{gatewayService + "spec.ipFamilyPolicy": "PreferDualStack"}},
-		{"IPv4 source ranges do not leave IPv6 open", "gateway: {loadBalancerSourceRanges: [192.0.2.0/24]}",
+		{"IPv4 source ranges do not leave IPv6 open", "ipFamilyPolicy: PreferDualStack\ngateway: {loadBalancerSourceRanges: [192.0.2.0/24]}",
 			map[string]string{gatewayService + "spec.ipFamilyPolicy": "SingleStack"}},
-		{"source ranges of both families", "gateway: {loadBalancerSourceRanges: [192.0.2.0/24, '2001:db8::/32']}",
+		{"source ranges of both families", "ipFamilyPolicy: PreferDualStack\ngateway: {loadBalancerSourceRanges: [192.0.2.0/24, '2001:db8::/32']}",
 			map[string]string{gatewayService + "spec.ipFamilyPolicy": "PreferDualStack"}},
 		{"every replica serves", "", map[string]string{
 			"Deployment/isthmus-controlplane spec.template.metadata":    "isthmus.dev/serves-proxies:true",

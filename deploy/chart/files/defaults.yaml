@@ -199,6 +199,7 @@ ingress.volumeMounts: {"default":[],"type":"array"}
 ingress.volumes: {"default":[],"type":"array"}
 injection.istioLabel: {"type":"boolean"}
 injection.terminationDrainDuration: {"default":"","type":"string"}
+ipFamilyPolicy: {"default":"","type":"string"}
 leaderElection.flowSchema: {"default":true,"type":"boolean"}
 machines.address: {"default":"","type":"string"}
 machines.annotations: {"default":{},"ofStrings":true,"type":"object"}

@@ -18,13 +18,20 @@ externalTrafficPolicy: {{ .externalTrafficPolicy | default "Local" }}
 {{- end }}
 
 {{/*
-isthmus.ipFamilyPolicy is the ipFamilyPolicy of a gateway's Service, for the same argument. A fixed address is of one family.
-Source ranges restrict only their own family, so without an IPv6 range every IPv6 client would be admitted.
+isthmus.ipFamilyPolicy has that field of a gateway's Service, or nothing: the API server then retains an existing Service's policy.
+Its argument is a list of the root and the same block. A fixed address is of one family. Source ranges restrict only their own
+family, so without an IPv6 range every IPv6 client would be admitted.
 */}}
 {{- define "isthmus.ipFamilyPolicy" -}}
+{{- $policy := (first .).Values.ipFamilyPolicy }}
+{{- with last . }}
 {{- $annotated := get (.annotations | default dict) "service.beta.kubernetes.io/load-balancer-source-ranges" }}
 {{- $ranges := join "," (.loadBalancerSourceRanges | default list) | default $annotated | toString }}
-{{- if or .loadBalancerIP (and $ranges (not (contains ":" $ranges))) }}SingleStack{{ else }}PreferDualStack{{ end }}
+{{- if or .loadBalancerIP (and $ranges (not (contains ":" $ranges))) }}{{ $policy = "SingleStack" }}{{ end }}
+{{- end }}
+{{- with $policy }}
+  ipFamilyPolicy: {{ . }}
+{{- end }}
 {{- end }}
 
 {{/* isthmus.hubPorts has the ports of gateway.hubPorts, as a JSON array. Its argument is the root. */}}

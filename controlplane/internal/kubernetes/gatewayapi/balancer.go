@@ -16,6 +16,8 @@ type Balancer struct {
 	Annotations map[string]string
 	// MinReady is how long a load balancer needs to start using a pod, and Deregistration how long it needs to stop.
 	MinReady, Deregistration time.Duration
+	// IPFamilyPolicy is that of the Services. If it is empty, the API server retains an existing Service's.
+	IPFamilyPolicy string
 }
 
 // DefaultBalancer returns the settings for a platform without a profile.
@@ -29,14 +31,15 @@ func ParseBalancer(text string) (Balancer, error) {
 	written := struct {
 		Annotations                            map[string]string
 		MinReadySeconds, DeregistrationSeconds int32
-	}{nil, int32(b.MinReady.Seconds()), int32(b.Deregistration.Seconds())}
+		IPFamilyPolicy                         string
+	}{nil, int32(b.MinReady.Seconds()), int32(b.Deregistration.Seconds()), ""}
 	if err := json.Unmarshal([]byte(text), &written); err != nil {
 		return b, fmt.Errorf("read the Helm values under gatewayAPI: %w", err)
 	}
 	if written.MinReadySeconds < 0 || written.DeregistrationSeconds < 0 {
 		return b, errors.New("minReadySeconds and deregistrationSeconds must not be negative")
 	}
-	b.Annotations = written.Annotations
+	b.Annotations, b.IPFamilyPolicy = written.Annotations, written.IPFamilyPolicy
 	b.MinReady = time.Duration(written.MinReadySeconds) * time.Second
 	b.Deregistration = time.Duration(written.DeregistrationSeconds) * time.Second
 	return b, nil

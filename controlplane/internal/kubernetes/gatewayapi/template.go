@@ -109,7 +109,9 @@ func (t Template) objects(gateway *unstructured.Unstructured, listeners []rule.L
 			out[p.kind]["spec"] = specs[p.kind]
 		}
 	}
-	service["ipFamilyPolicy"] = "PreferDualStack"
+	if t.IPFamilyPolicy != "" {
+		service["ipFamilyPolicy"] = t.IPFamilyPolicy
+	}
 	if service["type"] == "LoadBalancer" {
 		annotations := stringMap(t.Annotations, stringMap(infrastructure.Annotations))
 		out["Service"]["metadata"].(object)["annotations"] = annotations

@@ -36,7 +36,19 @@ func TestServiceInheritsGatewayMetadataAsInIstio(t *testing.T) {
 	}
 }
 
-func TestServiceIsDualStackUnlessRestrictedToIPv4(t *testing.T) {
+func TestServiceHasNoIPFamilyPolicyByDefault(t *testing.T) {
+	gateway, _ := stored(t, config.KindAPIGateway, "spec: {gatewayClassName: isthmus}")
+	service := Template{Balancer: DefaultBalancer()}.objects(gateway, nil)["Service"]
+	if got, set, _ := unstructured.NestedString(service, "spec", "ipFamilyPolicy"); set {
+		t.Errorf("ipFamilyPolicy is %q, which would change existing Services", got)
+	}
+}
+
+func TestServiceIsDualStackOnRequestUnlessRestrictedToIPv4(t *testing.T) {
+	dual, err := ParseBalancer(`{"ipFamilyPolicy": "PreferDualStack"}`)
+	if err != nil {
+		t.Fatal(err)
+	}
 	const ranges = "infrastructure: {annotations: {service.beta.kubernetes.io/load-balancer-source-ranges: "
 	for fields, want := range map[string]string{
 		"":                                 "PreferDualStack",
@@ -45,7 +57,7 @@ func TestServiceIsDualStackUnlessRestrictedToIPv4(t *testing.T) {
 		ranges + "'192.0.2.0/24,2001:db8::/32'}},": "PreferDualStack",
 	} {
 		gateway, _ := stored(t, config.KindAPIGateway, "spec: {"+fields+" gatewayClassName: isthmus}")
-		got, _, _ := unstructured.NestedString(Template{}.objects(gateway, nil)["Service"], "spec", "ipFamilyPolicy")
+		got, _, _ := unstructured.NestedString(Template{Balancer: dual}.objects(gateway, nil)["Service"], "spec", "ipFamilyPolicy")
 		if got != want {
 			t.Errorf("%q: ipFamilyPolicy is %q, want %q", fields, got, want)
 		}
