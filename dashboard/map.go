@@ -76,7 +76,7 @@ func readGraph(ctx context.Context, c clients, a ask) (any, error) {
 		return nil, err
 	}
 	of := &admin.ListServicesRequest{Namespace: request.GetNamespace(), Name: request.GetName(), In: request.GetIn()}
-	known, err := readServices(ctx, c, of)
+	known, err := readServices(ctx, c, a, of)
 	if err != nil {
 		return nil, err
 	}

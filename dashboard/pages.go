@@ -99,8 +99,8 @@ func (a ask) asked() time.Time {
 // pages are what each asks.
 var pages = map[string]func(context.Context, clients, ask) (any, error){
 	"status": readStatus,
-	"services": func(ctx context.Context, c clients, _ ask) (any, error) {
-		all, err := readServices(ctx, c, &admin.ListServicesRequest{})
+	"services": func(ctx context.Context, c clients, a ask) (any, error) {
+		all, err := readServices(ctx, c, a, &admin.ListServicesRequest{})
 		return all.Listed(), err
 	},
 	"service":  readService,
@@ -217,17 +217,47 @@ func readStatus(ctx context.Context, c clients, _ ask) (any, error) {
 }
 
 // readServices asks for those that are wanted.
-func readServices(ctx context.Context, c clients, of *admin.ListServicesRequest) (view.Services, error) {
+func readServices(ctx context.Context, c clients, a ask, of *admin.ListServicesRequest) (view.Services, error) {
 	list, err := c.mesh.ListServices(ctx, of)
 	if err != nil {
 		return view.Services{}, err
 	}
 	calls, err := c.mesh.Stat(ctx, &admin.StatRequest{Kind: "service", Namespace: of.GetNamespace(), Name: of.GetName(), In: of.GetIn()})
-	return view.ServicesOf(list, calls), err
+	all := view.ServicesOf(list, calls)
+	if err != nil || !slices.ContainsFunc(all.Items, func(s view.Service) bool { return s.Health == view.Idle }) {
+		return all, err
+	}
+	events, err := eventsUntil(ctx, c, a, &admin.EventsRequest{Namespace: of.GetNamespace(), Name: of.GetName()})
+	markCrashed(all, events)
+	return all, err
+}
+
+// markCrashed turns idle into down where a service has no instances because the last one crashed.
+func markCrashed(all view.Services, events []*admin.Event) {
+	crashed := map[string]bool{}
+	for _, e := range events { // the oldest first
+		if reason := e.GetReason(); reason == "Crashed" || reason == "HasEndpoints" || reason == "Deleted" {
+			crashed[e.GetObject()] = reason == "Crashed"
+		}
+	}
+	for i, s := range all.Items {
+		if s.Health == view.Idle && crashed["Service "+s.Namespace+"/"+s.Name] {
+			all.Items[i].Health = view.Down
+			for j := range s.Places {
+				s.Places[j].Health = view.Down
+			}
+		}
+	}
+}
+
+// eventsUntil omits the events after the time that a page shows.
+func eventsUntil(ctx context.Context, c clients, a ask, request *admin.EventsRequest) ([]*admin.Event, error) {
+	events, err := eventsOf(ctx, c, request)
+	return slices.DeleteFunc(events, func(e *admin.Event) bool { return a.at != 0 && e.GetLastUnixMs() > a.at }), err
 }
 
 func readService(ctx context.Context, c clients, a ask) (any, error) {
-	all, err := readServices(ctx, c, &admin.ListServicesRequest{Namespace: a.namespace, Name: a.name})
+	all, err := readServices(ctx, c, a, &admin.ListServicesRequest{Namespace: a.namespace, Name: a.name})
 	if err != nil {
 		return nil, err
 	}
@@ -235,12 +265,9 @@ func readService(ctx context.Context, c clients, a ask) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	events, err := eventsOf(ctx, c, &admin.EventsRequest{Namespace: a.namespace, Name: a.name})
+	events, err := eventsUntil(ctx, c, a, &admin.EventsRequest{Namespace: a.namespace, Name: a.name})
 	if err != nil {
 		return nil, err
-	}
-	if a.at != 0 {
-		events = slices.DeleteFunc(events, func(e *admin.Event) bool { return e.GetLastUnixMs() > a.at })
 	}
 	detail := view.DetailOf(all, a.namespace, a.name, edges, events)
 	if detail == nil {

@@ -46,6 +46,7 @@ const (
 
 	NoEndpoints  Reason = "NoEndpoints"
 	HasEndpoints Reason = "HasEndpoints"
+	Crashed      Reason = "Crashed"
 
 	Exported      Reason = "Exported"
 	Unexported    Reason = "Unexported"

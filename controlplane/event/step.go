@@ -135,7 +135,18 @@ func (s *step) backends() {
 		case before == 0 && now > 0:
 			s.add(Normal, HasEndpoints, serviceObject(name), "%d of %d endpoints are ready", now, all)
 		}
+		if was := a.Backends.At(name); all == 0 && was != nil && slices.ContainsFunc(was.Instances, s.crashed) {
+			s.add(Warning, Crashed, serviceObject(name), "the last workload failed, and was deregistered")
+		}
 	}
+}
+
+// crashed reports whether a workload that has just been removed was failing, and had announced no shutdown. A crashed pod
+// stays among its Service's endpoints, so only WorkloadEntries count.
+func (s *step) crashed(w *mesh.Workload) bool {
+	id := mesh.ProxyID{Kind: mesh.Sidecar, Namespace: w.Name.Namespace, Instance: w.Name.Name}
+	proxy := cmp.Or(s.b.Proxies.At(id), s.a.Proxies.At(id))
+	return w.Entry && !w.Ready && !s.expected(id) && proxy != nil && !proxy.Draining
 }
 
 // answering counts the workloads behind a service.

@@ -232,6 +232,7 @@ func TestReference(t *testing.T) {
 	done, under := *f, *f
 	done.Document, under.Document = papers(rotation.Idle, newID), papers(rotation.Retire, newID)
 	note(Step(&under, &done))
+	note(removal(true, false, false))
 	page, err := os.ReadFile("../../docs/reference/events.md")
 	if err != nil {
 		t.Fatal(err)

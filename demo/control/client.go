@@ -179,6 +179,11 @@ func (w *Workload) Leave(limit time.Duration) error {
 	return w.leave(Leave{LimitMs: int(limit.Milliseconds())})
 }
 
+// LeaveCrashed is Leave for a workload whose program has failed.
+func (w *Workload) LeaveCrashed(limit time.Duration) error {
+	return w.leave(Leave{LimitMs: int(limit.Milliseconds()), Crashed: true})
+}
+
 // Drain is Leave, except that the workload stays registered. Release interrupts it.
 func (w *Workload) Drain(limit time.Duration) error {
 	return w.leave(Leave{LimitMs: int(limit.Milliseconds()), KeepRegistered: true})

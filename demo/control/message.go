@@ -97,6 +97,8 @@ type Leave struct {
 	LimitMs int `json:"limitMs"`
 	// KeepRegistered omits the deregistration, so that the sidecar keeps its configuration.
 	KeepRegistered bool `json:"keepRegistered,omitempty"`
+	// Crashed is set if the program failed by itself.
+	Crashed bool `json:"crashed,omitempty"`
 }
 
 // CallerRequest makes sure that the demo's caller runs in a zone.

@@ -128,7 +128,11 @@ func (s *Supervisor) hold(ctx context.Context, conn control.Conn, c *cluster, p 
 			return nil
 		case order := <-leave:
 			var reply control.Reply
-			drain(ctx, c.agent(p.instance.Name), time.Duration(order.LimitMs)*time.Millisecond, withdrawn)
+			if order.Crashed && withdrawn { // if a Service selects it, the control plane must learn of the crash before the deregistration
+				ports, _ := s.health(ctx, control.HealthRequest{Cluster: c.Name, Pod: p.instance.Name})
+				withdrawn = len(ports) == 0
+			}
+			drain(ctx, c.agent(p.instance.Name), order, withdrawn)
 			// Not before the drain, or the control plane would take the sidecar's listeners away.
 			if !order.KeepRegistered {
 				if err := s.deregister(ctx, c, p); err != nil {
@@ -142,11 +146,11 @@ func (s *Supervisor) hold(ctx context.Context, conn control.Conn, c *cluster, p 
 	}
 }
 
-// drain withdraws a workload and waits up to limit for its requests. withdrawn is set if no client can still choose it.
-func drain(ctx context.Context, agent string, limit time.Duration, withdrawn bool) {
-	ctx, cancel := context.WithTimeout(ctx, limit)
+// drain withdraws a workload and waits up to the order's limit for its requests. withdrawn is set if no client can still choose it.
+func drain(ctx context.Context, agent string, order control.Leave, withdrawn bool) {
+	ctx, cancel := context.WithTimeout(ctx, time.Duration(order.LimitMs)*time.Millisecond)
 	defer cancel()
-	if _, err := askAgent(ctx, agent, http.MethodPost, "/drain"); err != nil {
+	if _, err := askAgent(ctx, agent, http.MethodPost, fmt.Sprint("/drain?crashed=", order.Crashed)); err != nil {
 		return // a sidecar that is not running has no requests
 	}
 	if withdrawn || backoff.Sleep(ctx, leastDrain) {

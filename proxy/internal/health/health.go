@@ -81,6 +81,7 @@ type Monitor struct {
 	prober    *prober
 	drainOnce sync.Once
 	draining  chan struct{}                         // closed by Drain
+	crashed   atomic.Bool                           // the drain follows a crash of the application
 	round     atomic.Uint32                         // see NextDrainRound
 	rounds    bell.Bell                             // rung when round changes
 	report    atomic.Pointer[workload.HealthReport] // nil: not looked yet
@@ -237,6 +238,9 @@ func (h *Monitor) compose(why error) *workload.HealthReport {
 		report.Message = why.Error()
 		if errors.Is(why, errDraining) {
 			report.DrainRound = h.round.Load()
+			if h.crashed.Load() {
+				report.Message = "the application crashed" // the control plane takes "draining" for a planned stop
+			}
 		}
 		return report
 	}
@@ -333,7 +337,7 @@ func (h *Monitor) stopAccepting(ctx context.Context) {
 // Register adds the health routes of the agent's socket:
 //
 //	GET  /ready   200 when Envoy is live with its listeners, 503 with the reason otherwise
-//	POST /drain   fail the health and send clients elsewhere; the proxy goes on until it is stopped
+//	POST /drain   fail the health and send clients elsewhere; the proxy goes on until it is stopped. ?crashed=true gives the cause
 //	GET  /health  what the control plane is told: a workload.HealthReport in JSON; 503 before the first look
 func (h *Monitor) Register(mux *http.ServeMux) {
 	mux.HandleFunc("GET /ready", func(w http.ResponseWriter, r *http.Request) { answer(w, h.Ready(r.Context())) })
@@ -352,6 +356,9 @@ func (h *Monitor) Register(mux *http.ServeMux) {
 		_, _ = w.Write(text) // the client went: there is nobody to tell
 	})
 	mux.HandleFunc("POST /drain", func(w http.ResponseWriter, r *http.Request) {
+		if r.URL.Query().Get("crashed") == "true" {
+			h.crashed.Store(true)
+		}
 		h.Drain(r.Context())
 		fmt.Fprintln(w, "draining")
 	})

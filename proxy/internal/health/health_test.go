@@ -77,6 +77,8 @@ func TestDrainFailsReadinessAndDrainsEnvoyOnce(t *testing.T) {
 	check("POST", "/drain", http.StatusOK)
 	check("POST", "/drain", http.StatusOK)
 	await(false, "draining")
+	check("POST", "/drain?crashed=true", http.StatusOK)
+	await(false, "the application crashed")
 	check("GET", "/ready", http.StatusServiceUnavailable)
 	if n := drains.Load(); n != 1 {
 		t.Errorf("Envoy was drained %d times, want once", n)

@@ -274,7 +274,9 @@ func (w *pod) Health(ctx context.Context) ([]workload.PortHealth, error) {
 	return ports, err
 }
 
-func (w *pod) Drain(limit time.Duration) error {
+func (w *pod) Drain(limit time.Duration) error { return w.drain(limit, false) }
+
+func (w *pod) drain(limit time.Duration, crashed bool) error {
 	w.stopRestarts() // a new sidecar would make the workload ready again
 	ctx, cancel := context.WithTimeout(context.Background(), limit)
 	defer cancel()
@@ -286,7 +288,7 @@ func (w *pod) Drain(limit time.Duration) error {
 		}
 	}()
 	ports, _ := w.Health(ctx)
-	if _, err := w.sidecar.ask(ctx, http.MethodPost, "/drain"); err != nil {
+	if _, err := w.sidecar.ask(ctx, http.MethodPost, fmt.Sprint("/drain?crashed=", crashed)); err != nil {
 		return nil // a sidecar that is not running has no requests
 	}
 	if len(ports) == 0 && w.sidecar.request.Service == "" || backoff.Sleep(ctx, leastDrain) {
@@ -295,9 +297,9 @@ func (w *pod) Drain(limit time.Duration) error {
 	return nil
 }
 
-func (w *pod) Leave(limit time.Duration) error {
+func (w *pod) Leave(limit time.Duration, crashed bool) error {
 	w.left = true
-	return errors.Join(w.Drain(limit), w.claim.deregister())
+	return errors.Join(w.drain(limit, crashed), w.claim.deregister())
 }
 
 func (w *pod) Release() error {

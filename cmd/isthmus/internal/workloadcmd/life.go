@@ -32,6 +32,8 @@ type life struct {
 type ended struct {
 	code int
 	err  error
+	// asked is set if the program was sent a signal to stop.
+	asked bool
 }
 
 // run returns the program's exit code when it has ended and nothing of it is left.
@@ -39,7 +41,7 @@ func (l life) run() (int, error) {
 	done := make(chan ended, 1)
 	go func() {
 		code, err := l.program.Wait()
-		done <- ended{code, err}
+		done <- ended{code: code, err: err}
 	}()
 	end, draining := l.await(done)
 	if draining != nil {
@@ -49,7 +51,7 @@ func (l life) run() (int, error) {
 		case <-time.After(endedLimit):
 		}
 	} else if end.err == nil {
-		l.report(l.workload.Leave(endedLimit))
+		l.report(l.workload.Leave(endedLimit, end.code != 0 && !end.asked))
 	}
 	l.report(l.workload.Release())
 	return end.code, end.err
@@ -58,7 +60,7 @@ func (l life) run() (int, error) {
 // await forwards signals until the program has exited. The first SIGTERM drains the workload before the program gets
 // it. If that drain is still running, draining is not nil and is closed when it returns.
 func (l life) await(done <-chan ended) (end ended, draining <-chan struct{}) {
-	terminating := false
+	terminating, asked := false, false
 	var overdue <-chan time.Time
 	stop := func() {
 		l.signal(syscall.SIGTERM)
@@ -69,8 +71,10 @@ func (l life) await(done <-chan ended) (end ended, draining <-chan struct{}) {
 	for {
 		select {
 		case end = <-done:
+			end.asked = asked || end.code == 128+int(syscall.SIGINT) // a terminal sends Ctrl-C to the program directly
 			return end, draining
 		case s := <-l.signals:
+			asked = asked || s != syscall.SIGWINCH
 			switch {
 			case s != syscall.SIGTERM:
 				l.signal(s.(syscall.Signal))

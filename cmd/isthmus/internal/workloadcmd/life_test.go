@@ -44,7 +44,10 @@ func (f *fake) note(format string, args ...any) {
 	f.events = append(f.events, fmt.Sprintf("%v ", time.Since(f.begin))+fmt.Sprintf(format, args...))
 }
 
-func (f *fake) Leave(limit time.Duration) error {
+func (f *fake) Leave(limit time.Duration, crashed bool) error {
+	if crashed {
+		f.note("crashed")
+	}
 	f.note("leave within %v", limit)
 	time.Sleep(min(f.drain, limit))
 	f.note("left")
@@ -89,7 +92,8 @@ func TestLife(t *testing.T) {
 		{"the program ends by itself", func(f *fake, _ chan<- os.Signal) {
 			f.drain = 300 * time.Millisecond
 			f.end <- ended{code: 7}
-		}, 7, "0s leave within 1s; 300ms left; 300ms release"},
+		}, 7, "0s crashed; 0s leave within 1s; 300ms left; 300ms release"},
+		{"it succeeds", func(f *fake, _ chan<- os.Signal) { f.end <- ended{} }, 0, "0s leave within 1s; 0s left; 0s release"},
 		{"TERM stops it when it has left", func(f *fake, signals chan<- os.Signal) {
 			f.drain = 20 * time.Second
 			signals <- syscall.SIGTERM

@@ -46,7 +46,7 @@ func runUnprivileged(host *hostrun.Place, signals <-chan os.Signal) error {
 	done := make(chan ended, 1)
 	go func() {
 		code, err := inner.Wait()
-		done <- ended{code, err}
+		done <- ended{code: code, err: err}
 	}()
 	for {
 		select {

@@ -1,0 +1,30 @@
+package dashboard
+
+import (
+	"strings"
+	"testing"
+
+	"isthmus.dev/isthmus/api/admin"
+	"isthmus.dev/isthmus/dashboard/view"
+)
+
+func TestServiceWithoutInstancesIsDownOnlyAfterACrash(t *testing.T) {
+	for reasons, want := range map[string]view.Health{
+		"Applied":                  view.Idle,
+		"HasEndpoints NoEndpoints": view.Idle,
+		"HasEndpoints NoEndpoints Crashed Applied": view.Down,
+		"Crashed HasEndpoints NoEndpoints":         view.Idle,
+		"Crashed Deleted Applied":                  view.Idle,
+	} {
+		events := []*admin.Event{{Object: "Service shop/other", Reason: "Crashed"}}
+		for reason := range strings.FieldsSeq(reasons) {
+			events = append(events, &admin.Event{Object: "Service shop/web", Reason: reason})
+		}
+		service := &admin.Service{Namespace: "shop", Name: "web", Clusters: []*admin.ServiceCluster{{Name: "east"}}}
+		all := view.ServicesOf(&admin.ListServicesResponse{Services: []*admin.Service{service}}, nil)
+		markCrashed(all, events)
+		if got := all.Items[0]; got.Health != want || got.Places[0].Health != want {
+			t.Errorf("after %s: got %+v, want %s", reasons, got, want)
+		}
+	}
+}
