@@ -25,7 +25,7 @@ func (q *question) movedBy(t target, all []picked) []string {
 	if slices.ContainsFunc(all, q.isFallback(t)) {
 		out = append(out, "subset "+subset+" fails over to the route's destinations in other locations")
 	}
-	return append(out, q.restrictions(t)...)
+	return slices.Concat(out, q.restrictions(t), q.hubsOutside(t))
 }
 
 // isFallback returns a function that reports whether an endpoint of a target is outside the location of the target's subset.

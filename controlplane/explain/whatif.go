@@ -81,14 +81,14 @@ func (c Change) updates(s *world.Snapshot) ([]mesh.Update, error) {
 	}
 	switch c.Kind {
 	case ClusterGone:
-		return []mesh.Update{mesh.SetRemote{Cluster: name}}, nil
+		return []mesh.Update{mesh.SetRemote{Cluster: name}, mesh.SetTrust{Trust: without(trust, name)}}, nil
 	case ClusterDrained:
 		return drain(trust, s.Remote.At(name), name), nil
 	case GatewayGone:
 		return []mesh.Update{mesh.SetTrust{Trust: without(trust, name)}}, nil
 	case Evict:
-		next := *trust
-		next.Members = slices.DeleteFunc(slices.Clone(trust.Members), func(m mesh.Member) bool { return m.Name == name })
+		next := *without(trust, name)
+		next.Members = slices.DeleteFunc(next.Members, func(m mesh.Member) bool { return m.Name == name })
 		next.Refused = append(slices.Clone(trust.Refused), name)
 		return []mesh.Update{mesh.SetRemote{Cluster: name}, mesh.SetTrust{Trust: &next}}, nil
 	case ZoneGone:
@@ -101,32 +101,20 @@ func absent(what, fix string) error {
 	return hint.Wrap(hint.Code(fmt.Errorf("there is no %s", what), CodeNoObject), fix)
 }
 
-// without is the federation with a member that has no gateway. This cluster's own are not what its calls go through.
+// without returns the federation without a member's gateway, and so without the tunnels that it carries.
 func without(t *mesh.Trust, name mesh.ClusterName) *mesh.Trust {
-	next := *t
-	next.Members = slices.Clone(t.Members)
-	for i := range next.Members {
-		if next.Members[i].Name == name {
-			next.Members[i].Gateways = nil
-		}
-	}
-	return &next
+	return withoutLinks(t, func(_, to mesh.ClusterName) bool { return to == name })
 }
 
-// cut takes the link of two members away. Only this cluster's own links carry its calls.
+// cut takes the link of two members away.
 func cut(t *mesh.Trust, ends string) ([]mesh.Update, error) {
 	for i, r := range ends {
 		a, b := mesh.ClusterName(ends[:i]), mesh.ClusterName(strings.TrimPrefix(ends[i:], "-"))
 		_, okA := t.Member(a)
 		_, okB := t.Member(b)
-		switch {
-		case r != '-' || !okA || !okB || a == b:
-		case a == t.Self:
-			return []mesh.Update{mesh.SetTrust{Trust: without(t, b)}}, nil
-		case b == t.Self:
-			return []mesh.Update{mesh.SetTrust{Trust: without(t, a)}}, nil
-		default:
-			return nil, nil
+		if r == '-' && okA && okB && a != b {
+			down := func(from, to mesh.ClusterName) bool { return from == a && to == b || from == b && to == a }
+			return []mesh.Update{mesh.SetTrust{Trust: withoutLinks(t, down)}}, nil
 		}
 	}
 	return nil, absent("pair of clusters "+ends, "'isthmus cluster list' shows the members; link:A-B=cut names two of them")

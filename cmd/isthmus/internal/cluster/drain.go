@@ -10,6 +10,8 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
+	"isthmus.dev/isthmus/api/rpc/adminrpc"
+	"isthmus.dev/isthmus/cmd/isthmus/internal/client"
 	"isthmus.dev/isthmus/internal/backoff"
 	"isthmus.dev/isthmus/internal/cli"
 	"isthmus.dev/isthmus/internal/exit"
@@ -75,7 +77,9 @@ type drainer struct {
 	drained bool                            // the state to reach
 	before  *drainadmin.DrainStatusResponse // the preview; nil for undrain
 	client  drainadmin.DrainClient          // nil while disconnected
+	members adminrpc.FederationClient
 	close   func() error
+	carried client.Carried
 }
 
 func (d *drainer) disconnect() {
@@ -92,7 +96,7 @@ func (d *drainer) call(ctx context.Context, rpc func(context.Context) error) err
 		if err != nil {
 			return err
 		}
-		d.client, d.close = drainadmin.NewDrainClient(conn), conn.Close
+		d.client, d.members, d.close = drainadmin.NewDrainClient(conn), adminrpc.NewFederationClient(conn), conn.Close
 	}
 	ctx, cancel := context.WithTimeout(ctx, d.g.Timeout)
 	defer cancel()
@@ -118,6 +122,16 @@ func (d *drainer) confirm(ctx context.Context, yes bool) (err error) {
 	}
 	name := d.before.GetCluster()
 	printDrainPreview(&output.Printer{Out: d.g.Printer.Err, Err: d.g.Printer.Err}, d.before)
+	err = d.call(ctx, func(ctx context.Context) (err error) {
+		d.carried, err = client.CarriedBy(ctx, d.members, name)
+		return err
+	})
+	if err != nil {
+		return err
+	}
+	for _, line := range d.carried.Lines(name) {
+		d.g.Printer.Progressf("warning: a drain does not move the traffic that this hub carries: %s", line)
+	}
 	switch {
 	case yes || d.before.GetDrained():
 		return nil
@@ -145,6 +159,7 @@ func (d *drainer) run(ctx context.Context, patience time.Duration) error {
 	denials := drainDenials(last)
 	if last != nil {
 		doc := docOfDrain(d.before, last, waitsFor == "" && denials == "", time.Since(began))
+		doc.Carried = d.carried
 		if err := d.g.Printer.Print(output.View{Doc: doc, Names: []string{"cluster/" + doc.Cluster}, Text: doc.print}); err != nil {
 			return err
 		}

@@ -8,6 +8,7 @@ import (
 	"strings"
 	"time"
 
+	"isthmus.dev/isthmus/cmd/isthmus/internal/client"
 	"isthmus.dev/isthmus/internal/output"
 	"isthmus.dev/isthmus/internal/rpc/drainadmin"
 	"isthmus.dev/isthmus/internal/several"
@@ -25,6 +26,8 @@ type drainDoc struct {
 	Pending     []string `json:"pending"`
 	Unreachable []string `json:"unreachable"`
 	Ms          float64  `json:"ms"`
+	// Carried are the members that have the cluster as a hub.
+	Carried client.Carried `json:"carried,omitempty"`
 }
 
 // drainFlowDoc is the traffic from one cluster to one host.
@@ -108,6 +111,9 @@ func (d drainDoc) print(p *output.Printer) {
 		sessions += s.Open
 	}
 	p.Printf("cluster %s is drained; it still gets %.1f requests/s and has %d open TCP sessions\n", d.Cluster, rps, sessions)
+	if names := output.Map(d.Carried, func(m client.CarriedMember) string { return m.Name }); len(names) > 0 {
+		p.Printf("as a hub, it also still carries the traffic to %s\n", output.Clean(several.Of(names, mostNamed)))
+	}
 }
 
 // printDrainPreview prints one row for all clusters whose traffic for a host has the same outcome.

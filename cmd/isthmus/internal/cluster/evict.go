@@ -33,6 +33,8 @@ type evictDoc struct {
 	Ms         float64      `json:"ms"`
 	// RecoveryPassphrase opens the new recovery file; null if none had to be made.
 	RecoveryPassphrase *string `json:"recoveryPassphrase"`
+	// Carried are the members that have the cluster as a hub.
+	Carried client.Carried `json:"carried,omitempty"`
 }
 
 // trustedDoc is who may still take a cluster for a member; without a proxy the whole cluster.
@@ -57,10 +59,9 @@ not confirmed, and exits with code 75. They enforce the eviction when they recon
 		Args:    cobra.ExactArgs(1),
 		RunE: func(c *cobra.Command, args []string) error {
 			name, patience := args[0], g.Patience(c, evictPatience)
-			if !yes {
-				if err := agreeToEvict(c.Context(), g, name); err != nil {
-					return err
-				}
+			carried, err := agreeToEvict(c.Context(), g, name, yes)
+			if err != nil {
+				return err
 			}
 			return client.Connected(c.Context(), g, func(ctx context.Context, cp client.Client) error {
 				began := time.Now()
@@ -71,7 +72,7 @@ not confirmed, and exits with code 75. They enforce the eviction when they recon
 				doc := evictDoc{
 					Cluster: name, Seq: r.GetSeq(), BurntUntil: time.Unix(r.GetBurntUntilUnix(), 0).UTC().Format(time.RFC3339),
 					RootIDs: output.OrEmpty(r.GetRootIds()), TrustedBy: trustedDocs(r.GetTrustedBy()), Ms: float64(time.Since(began).Microseconds()) / 1000,
-					RecoveryPassphrase: output.Optional(r.GetRecoveryPassphrase()),
+					RecoveryPassphrase: output.Optional(r.GetRecoveryPassphrase()), Carried: carried,
 				}
 				for _, warning := range r.GetWarnings() {
 					g.Printer.Progressf("isthmus: warning: %s", output.Clean(warning))
@@ -94,26 +95,33 @@ not confirmed, and exits with code 75. They enforce the eviction when they recon
 	return c
 }
 
-// agreeToEvict asks. Where the control plane would refuse, it is left to say why.
-func agreeToEvict(ctx context.Context, g *cli.Globals, name string) error {
+// agreeToEvict names the members behind the cluster, and asks unless yes is set.
+// Where the control plane would refuse, it is left to say why.
+func agreeToEvict(ctx context.Context, g *cli.Globals, name string, yes bool) (carried client.Carried, err error) {
 	possible := false
-	err := client.With(ctx, g, func(ctx context.Context, cp client.Client) error {
+	err = client.With(ctx, g, func(ctx context.Context, cp client.Client) error {
 		r, err := cp.Federation.ListClusters(ctx, &admin.ListClustersRequest{})
 		leads := slices.ContainsFunc(r.GetClusters(), func(c *admin.Cluster) bool { return c.GetSelf() && c.GetRole() == "authority" })
 		possible = leads && slices.ContainsFunc(r.GetClusters(), func(c *admin.Cluster) bool { return c.GetName() == name && !c.GetSelf() })
+		if possible {
+			carried, err = client.CarriedBy(ctx, cp.Federation, name)
+		}
 		return err
 	})
-	if err != nil || !possible {
-		return err
+	for _, line := range carried.Lines(name) {
+		g.Printer.Progressf("warning: %s", line)
+	}
+	if err != nil || !possible || yes {
+		return carried, err
 	}
 	if !output.IsTerminal(g.In) {
-		return hint.Wrap(hint.Code(fmt.Errorf("evict cluster %q: confirmation is required, but stdin is not a terminal", name), exit.CodeNotAllowed), "eviction cannot be undone; pass --yes to confirm")
+		return nil, hint.Wrap(hint.Code(fmt.Errorf("evict cluster %q: confirmation is required, but stdin is not a terminal", name), exit.CodeNotAllowed), "eviction cannot be undone; pass --yes to confirm")
 	}
 	g.Printer.Progressf("cluster %s is about to be evicted: its connections will close, and it can return only under another name", name)
 	if err := g.Confirm(ctx, "evict it?"); err != nil {
-		return fmt.Errorf("cluster %s stays a member: %w", name, err)
+		return nil, fmt.Errorf("cluster %s stays a member: %w", name, err)
 	}
-	return nil
+	return carried, nil
 }
 
 func trustedDocs(all []*admin.StillTrusting) []trustedDoc {

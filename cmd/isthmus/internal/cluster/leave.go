@@ -21,6 +21,8 @@ type leaveDoc struct {
 	Federation string `json:"federation"`
 	// BurntUntil is when the name may be used again; null if the authority was not told.
 	BurntUntil *string `json:"burntUntil"`
+	// Carried are the members that have the cluster as a hub.
+	Carried client.Carried `json:"carried,omitempty"`
 }
 
 func newClusterLeave(g *cli.Globals) *cobra.Command {
@@ -37,6 +39,7 @@ an unreachable member until it is evicted.`,
 		Args:    cobra.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error {
 			var before *admin.StatusResponse
+			var carried client.Carried
 			err := client.With(c.Context(), g, func(ctx context.Context, cp client.Client) (err error) {
 				if before, err = cp.Federation.Status(ctx, &admin.StatusRequest{}); err != nil || before.GetRole() != "member" {
 					return err // who is no member cannot leave: the control plane says why
@@ -48,7 +51,11 @@ an unreachable member until it is evicted.`,
 				for _, line := range farewell(before, services.GetServices()) {
 					g.Printer.Progressf("%s", output.Clean(line)) // names may be those of another cluster
 				}
-				return nil
+				carried, err = client.CarriedBy(ctx, cp.Federation, before.GetCluster())
+				for _, line := range carried.Lines(before.GetCluster()) {
+					g.Printer.Progressf("- %s", line)
+				}
+				return err
 			})
 			if err != nil {
 				return err
@@ -63,7 +70,7 @@ an unreachable member until it is evicted.`,
 				if err != nil {
 					return err
 				}
-				doc := leaveDoc{Cluster: before.GetCluster(), Federation: before.GetFederation()}
+				doc := leaveDoc{Cluster: before.GetCluster(), Federation: before.GetFederation(), Carried: carried}
 				if t := left.GetBurntUntilUnix(); t != 0 {
 					until := time.Unix(t, 0).UTC().Format(time.RFC3339)
 					doc.BurntUntil = &until

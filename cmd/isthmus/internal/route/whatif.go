@@ -3,6 +3,7 @@ package route
 import (
 	"context"
 	"fmt"
+	"regexp"
 	"strings"
 	"time"
 
@@ -23,6 +24,7 @@ type forecastDoc struct {
 	Heavier  []string             `json:"heavier"`  // clusters that would answer more than --factor times what they do now
 	Unserved []string             `json:"unserved"` // hosts that nobody would answer
 	Refused  []forecastRefusedDoc `json:"refused"`
+	Carried  client.Carried       `json:"carried,omitempty"` // members that would lose a hub
 }
 
 type forecastEdgeDoc struct {
@@ -84,8 +86,18 @@ only this cluster's requests; run it in other clusters for theirs.
 				if r.GetRest() > 0 {
 					g.Printer.Progressf("showing the busiest routes; %d more not shown", r.GetRest())
 				}
-				doc := docOfForecast(r, factor)
-				return g.Printer.Print(output.View{Doc: doc, Names: doc.Unserved, Text: func(p *output.Printer) { printForecast(p, doc, factor) }})
+				doc, lost := docOfForecast(r, factor), lostGateways(changes)
+				if len(lost) > 0 {
+					if doc.Carried, err = client.CarriedBy(ctx, cp.Federation, lost...); err != nil {
+						return err
+					}
+				}
+				return g.Printer.Print(output.View{Doc: doc, Names: doc.Unserved, Text: func(p *output.Printer) {
+					printForecast(p, doc, factor)
+					for _, line := range doc.Carried.Lines(lost...) {
+						p.Printf("%s\n", line)
+					}
+				}})
 			})
 		},
 	}
@@ -98,8 +110,20 @@ only this cluster's requests; run it in other clusters for theirs.
 	return c
 }
 
+var losesGateway = regexp.MustCompile(`^(?:(?:cluster|gateway):(.+)=gone|evict:(.+))$`)
+
+// lostGateways returns the clusters whose east-west gateways the changes remove.
+func lostGateways(changes []string) (clusters []string) {
+	for _, change := range changes {
+		if m := losesGateway.FindStringSubmatch(change); m != nil {
+			clusters = append(clusters, m[1]+m[2])
+		}
+	}
+	return clusters
+}
+
 func docOfForecast(r *admin.ForecastResponse, factor float64) forecastDoc {
-	doc := forecastDoc{[]forecastEdgeDoc{}, []forecastClusterDoc{}, []string{}, output.OrEmpty(r.GetUnserved()), []forecastRefusedDoc{}}
+	doc := forecastDoc{[]forecastEdgeDoc{}, []forecastClusterDoc{}, []string{}, output.OrEmpty(r.GetUnserved()), []forecastRefusedDoc{}, nil}
 	for _, e := range r.GetEdges() {
 		doc.Edges = append(doc.Edges, forecastEdgeDoc{e.GetNamespace() + "/" + e.GetWorkload(), e.GetHost(), output.Optional(e.GetCluster()), e.GetBefore(), e.GetAfter()})
 	}
