@@ -23,6 +23,7 @@ import (
 	"slices"
 
 	"isthmus.dev/isthmus/config"
+	"isthmus.dev/isthmus/controlplane/internal/exportcheck"
 	"isthmus.dev/isthmus/controlplane/world"
 	"isthmus.dev/isthmus/internal/several"
 	"isthmus.dev/isthmus/mesh"
@@ -86,7 +87,9 @@ func (z *Analyzer) Object(name mesh.ObjectName) []mesh.Finding {
 		case []*mesh.Service:
 			a.entry(v)
 		case *mesh.Export:
-			a.export(mesh.ServiceName{Namespace: name.Namespace, Name: name.Name})
+			service := mesh.ServiceName{Namespace: name.Namespace, Name: name.Name}
+			a.export(service)
+			a.skippedByImporters(service)
 		}
 	}
 	if name.Kind == config.KindWorkloadEntry {
@@ -105,7 +108,7 @@ func (a *analysis) rules(o *rule.Object) {
 	if o.Route != nil {
 		a.apiRoute(o.Route)
 	}
-	a.skippedByImporters(o)
+	a.skippedByImporters(exportcheck.Services(a.snapshot, o)...)
 	if o.Gateway != nil {
 		a.apiGateway(o.Gateway)
 	}
@@ -114,7 +117,7 @@ func (a *analysis) rules(o *rule.Object) {
 	}
 	if o.Policy != nil {
 		a.policy(o.Policy)
-		a.boundaryEntries(o.Policy.Boundary)
+		a.boundaryEntries(o.Policy.Boundary, o.Policy.Host)
 		if p := o.Policy; p.Boundary != nil && o.DefaultAudience && p.Audience != nil && p.Selector == nil {
 			a.warn(mesh.CodeOwnCallersOnly, at(p.Origin, "spec.exportTo"), `set exportTo: ["*"] to bind all clients, or list their namespaces`,
 				"defaultDestinationRuleExportTo limits the boundary to clients in %s", several.Of(p.Audience, mostListed))
@@ -123,7 +126,7 @@ func (a *analysis) rules(o *rule.Object) {
 	if o.Mesh != nil {
 		a.unknownRegions(rule.Settings{Locality: o.Mesh.Localities.Setting})
 		if b := o.Mesh.Localities.Boundaries; b != nil {
-			a.boundaryEntries(b.All)
+			a.boundaryEntries(b.All, "*")
 		}
 	}
 	if o.Access != nil {

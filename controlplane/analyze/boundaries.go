@@ -1,16 +1,22 @@
 package analyze
 
 import (
+	"maps"
 	"slices"
 	"strings"
 
 	"isthmus.dev/isthmus/internal/boundary"
+	"isthmus.dev/isthmus/internal/several"
+	"isthmus.dev/isthmus/internal/tunnels"
 	"isthmus.dev/isthmus/mesh"
 	"isthmus.dev/isthmus/rule"
 )
 
-// boundaryEntries reports the entries of a boundary that match no member, which are usually misspelt. b may be nil.
-func (a *analysis) boundaryEntries(b *boundary.Boundary) {
+const codeHubOutside = "ISM0339"
+
+// boundaryEntries reports the entries of a host's boundary that match no member, which are usually misspelt, and the hubs that it
+// lacks. b may be nil.
+func (a *analysis) boundaryEntries(b *boundary.Boundary, host mesh.Host) {
 	trust := a.snapshot.Trust
 	if b == nil || trust == nil {
 		return
@@ -29,4 +35,18 @@ func (a *analysis) boundaryEntries(b *boundary.Boundary) {
 	}
 	check("cluster", b.Clusters, func(m mesh.Member) string { return string(m.Name) })
 	check("region", b.Regions, func(m mesh.Member) string { return m.Region })
+
+	service, _, _ := mesh.ParseHost(host)
+	imported, carried := a.snapshot.Imports.At(service), map[string][]string{}
+	for _, m := range trust.Members {
+		if len(m.Via) > 0 && (rule.IsWildcard(host) || imported != nil && imported.Exporter(m.Name) != nil) {
+			for _, hub := range tunnels.HubsOutside(trust, m.Name, boundary.List{b}) {
+				carried[hub] = append(carried[hub], string(m.Name))
+			}
+		}
+	}
+	for _, hub := range slices.Sorted(maps.Keys(carried)) {
+		a.warn(codeHubOutside, rule.Origin{Path: path}, "run 'isthmus cluster set-gateway --via HUB' there, with hubs inside the boundary",
+			"encrypted traffic to %s passes through hub %s, which is outside the boundary", several.Of(carried[hub], mostListed), hub)
+	}
 }

@@ -41,9 +41,9 @@ func Producers(s *world.Snapshot) []mesh.Finding {
 	return sorted(out)
 }
 
-// skippedByImporters reports what other clusters omit from an object's routes.
-func (a *analysis) skippedByImporters(o *rule.Object) {
-	for _, name := range exportcheck.Services(a.snapshot, o) {
+// skippedByImporters reports what other clusters omit from the routes of some services, as far as it concerns the object.
+func (a *analysis) skippedByImporters(services ...mesh.ServiceName) {
+	for _, name := range services {
 		for _, f := range a.exports.get(name, func() []mesh.Finding { return exportcheck.Skipped(a.snapshot, name) }) {
 			if f.Object == a.object.String() && f.Code == mesh.CodeProducer { // the ServiceExport reports unexported backends
 				a.out = append(a.out, f)

@@ -94,8 +94,10 @@ func (q *question) route(f *flow) ([]target, error) {
 		if fault != "" {
 			decision = strings.TrimPrefix(decision+"; "+fault, "; ")
 		}
-		if m.index >= 0 && m.index < len(linked) && linked[m.index].Skipped != "" {
-			rejected = append(rejected, Rejected{subject(originOf(linked[m.index].Rule.Origin), ""), linked[m.index].Skipped})
+		for i, l := range linked {
+			if l.Skipped != "" && (i == m.index || l.Rule.Name == traffic.NoRule) { // a skipped reply has become a default route
+				rejected = slices.Compact(append(rejected, Rejected{subject(originOf(l.Rule.Origin), ""), l.Skipped}))
+			}
 		}
 		q.step(Rule, routeOrigin(linked, m.index), slices.Concat(rejected, lost), "route "+m.route.GetName(), reasonOf(m, decision))
 		rejected, lost = nil, nil

@@ -4,8 +4,10 @@ import (
 	"cmp"
 	"fmt"
 	"slices"
+	"strings"
 	"unique"
 
+	"isthmus.dev/isthmus/internal/boundary"
 	"isthmus.dev/isthmus/internal/requestchange"
 	"isthmus.dev/isthmus/mesh"
 	"isthmus.dev/isthmus/rule"
@@ -17,14 +19,16 @@ import (
 // maxCompared limits the matches of another exporter that each of the owner's is compared with.
 const maxCompared = 256
 
-// requestChange is what a route does to the requests for one destination. Its first three fields are encoded.
+// requestChange is what a route does to the requests for one destination. Its strings are encoded.
 type requestChange struct {
 	headers, rewrite, ofTarget string
 	port                       uint32
 	service                    mesh.ServiceName
+	// response is set instead for what a route does to responses.
+	response string
 }
 
-// exportedMatch is one match of another exporter's routes. changes has each change with its service, and without.
+// exportedMatch is one match of another exporter's routes. changes has each change with and without its service and its headers.
 type exportedMatch struct {
 	match   unique.Handle[string]
 	always  bool
@@ -35,32 +39,48 @@ type exportedMatch struct {
 type agreement struct {
 	host   *Host
 	port   mesh.Port
+	rules  rule.Effective
 	owner  mesh.ClusterName
 	theirs map[mesh.ClusterName][]exportedMatch
 	// earlier are the owner's matches so far. Their requests reach no later route.
 	earlier map[unique.Handle[string]]bool
+	// limits are the host's boundaries. ownerExcludedBy names the one that excludes the owner, if any.
+	limits          boundary.List
+	ownerExcludedBy string
 }
 
-// withAgreedChanges removes from another cluster's routes the request changes that a possible recipient does not export too.
+// withAgreedChanges removes from another cluster's routes the request changes that a possible recipient does not export too,
+// and the responses that a boundary denies its owner.
 func withAgreedChanges(h *Host, p mesh.Port, rules rule.Effective, routes []Linked) []Linked {
 	if rules.Producer == "" {
 		return routes
 	}
-	a := agreement{h, p, rules.Producer, map[mesh.ClusterName][]exportedMatch{}, map[unique.Handle[string]]bool{}}
+	a := agreement{host: h, port: p, rules: rules, owner: rules.Producer, limits: h.boundaries(rules)}
+	a.theirs, a.earlier = map[mesh.ClusterName][]exportedMatch{}, map[unique.Handle[string]]bool{}
+	if e := h.exporter(a.owner); e != nil {
+		a.ownerExcludedBy = a.limits.Excludes(string(e.Cluster), e.Region)
+	}
 	var last *rule.HTTP
-	var needed []neededConsent
-	for i := range routes {
-		r := &routes[i]
+	var forAll, forRewrite []neededConsent
+	var kept, demoted []Linked
+	for _, r := range routes {
 		if r.Rule != last {
-			last, needed = r.Rule, a.needed(r)
+			last, forAll, forRewrite = r.Rule, a.needed(&r, true), a.needed(&r, false)
 		}
 		match := unique.Make(string(r.Match.Route))
-		if at := slices.IndexFunc(needed, func(n neededConsent) bool { return !a.consents(n, match) }); at >= 0 {
-			r.skipChanges(needed[at].from)
+		if a.ownerExcludedBy != "" && !a.restrictResponses(&r, match) {
+			demoted = append(demoted, r) // its requests first try the later routes, which have the weights
+			continue
 		}
-		a.earlier[match] = true
+		objects := func(n neededConsent) bool { return !a.consents(n, match) }
+		if at := slices.IndexFunc(forRewrite, objects); at >= 0 {
+			r.skipChanges(forRewrite[at].from, true)
+		} else if at := slices.IndexFunc(forAll, objects); at >= 0 {
+			r.skipChanges(forAll[at].from, false)
+		}
+		kept, a.earlier[match] = append(kept, r), true
 	}
-	return routes
+	return append(kept, demoted...)
 }
 
 // neededConsent is a change that a cluster must export too.
@@ -70,18 +90,22 @@ type neededConsent struct {
 }
 
 // needed returns the consents that a route needs. A request can fail over among the route's destinations and to the called service.
-func (a *agreement) needed(r *Linked) (out []neededConsent) {
+func (a *agreement) needed(r *Linked, withHeaders bool) (out []neededConsent) {
 	var recipients []mesh.ClusterName
 	for _, to := range append([]Resolved{{Host: a.host}}, r.Targets...) {
-		for i := 0; to.Host != nil && i < len(to.Host.Exporters); i++ {
+		if to.Host == nil {
+			continue
+		}
+		limits := to.Host.boundaries(a.rules) // a backend inherits those of the called host's DestinationRules
+		for i := range to.Host.Exporters {
 			e := &to.Host.Exporters[i]
-			if e.Cluster != a.owner && (e.Remote != nil || to.Host.hasPods()) && !slices.Contains(recipients, e.Cluster) {
+			if e.Cluster != a.owner && (e.Remote != nil || to.Host.hasPods()) && !e.outside(limits) && !slices.Contains(recipients, e.Cluster) {
 				recipients = append(recipients, e.Cluster)
 			}
 		}
 	}
 	for _, to := range r.Targets {
-		change := a.changeOf(r.Rule, to.Target)
+		change := a.changeOf(r.Rule, to.Target, withHeaders)
 		if change.headers == "" && change.rewrite == "" && change.ofTarget == "" {
 			continue
 		}
@@ -96,12 +120,16 @@ func (a *agreement) needed(r *Linked) (out []neededConsent) {
 	return out
 }
 
-func (a *agreement) changeOf(r *rule.HTTP, to *rule.Target) requestChange {
+func (a *agreement) changeOf(r *rule.HTTP, to *rule.Target, withHeaders bool) requestChange {
 	headers, _ := requestchange.OfRoute(r.Route)
 	rewrite, _ := requestchange.OfAction(r.Other)
 	ofTarget, _ := requestchange.OfShare(to.Share)
+	if !withHeaders {
+		headers = nil
+		_, ofTarget = requestchange.HeadersOfShare(ofTarget)
+	}
 	service, _, _ := mesh.ParseHost(to.Host)
-	return requestChange{string(headers), string(rewrite), string(ofTarget), cmp.Or(to.Port, a.port.Number), service}
+	return requestChange{string(headers), string(rewrite), string(ofTarget), cmp.Or(to.Port, a.port.Number), service, ""}
 }
 
 // consents reports whether a cluster's own routes would make the change to every request that reaches a match.
@@ -129,10 +157,15 @@ func (a *agreement) matchesOf(cluster mesh.ClusterName) []exportedMatch {
 	for i := 0; t != nil && i < len(t.HTTP) && len(out) < maxCompared; i++ {
 		r, changes := &t.HTTP[i], map[unique.Handle[requestChange]]bool{}
 		for j := range r.Targets {
-			change := a.changeOf(r, &r.Targets[j])
-			changes[unique.Make(change)] = true
-			change.service = mesh.ServiceName{}
-			changes[unique.Make(change)] = true
+			for _, withHeaders := range []bool{true, false} {
+				change := a.changeOf(r, &r.Targets[j], withHeaders)
+				changes[unique.Make(change)] = true
+				change.service = mesh.ServiceName{}
+				changes[unique.Make(change)] = true
+			}
+		}
+		if a.ownerExcludedBy != "" {
+			addResponses(r, changes)
 		}
 		for _, m := range r.Matches {
 			if m.ForPort(a.port) {
@@ -144,18 +177,34 @@ func (a *agreement) matchesOf(cluster mesh.ClusterName) []exportedMatch {
 	return out
 }
 
-// skipChanges replaces the route's rule and targets by copies that leave requests unchanged.
-func (r *Linked) skipChanges(objector mesh.ClusterName) {
-	plain := *r.Rule
-	_, plain.Route = requestchange.OfRoute(plain.Route)
-	_, plain.Other = requestchange.OfAction(plain.Other)
-	_, plain.Idempotent = requestchange.OfAction(plain.Idempotent)
-	r.Rule, r.Targets = &plain, slices.Clone(r.Targets)
+// skipChanges removes the route's request headers, and its rewrite if that is disputed. Headers never apply without their rewrite:
+// no recipient has agreed to them on the original path.
+func (r *Linked) skipChanges(objector mesh.ClusterName, rewrite bool) {
+	what, ofShare := "request headers", requestchange.HeadersOfShare
+	if rewrite {
+		what, ofShare = "request headers and rewrite", requestchange.OfShare
+	}
+	r.edit(func(plain *rule.HTTP) {
+		_, plain.Route = requestchange.OfRoute(plain.Route)
+		if rewrite {
+			_, plain.Other = requestchange.OfAction(plain.Other)
+			_, plain.Idempotent = requestchange.OfAction(plain.Idempotent)
+		}
+	}, func(to *rule.Target) { _, to.Share = ofShare(to.Share) })
+	r.skip(fmt.Sprintf("importing clusters skip the %s of this route: "+
+		"cluster %s can receive the requests, and does not export the same change for them", what, objector))
+}
+
+func (r *Linked) skip(why string) { r.Skipped = strings.TrimPrefix(r.Skipped+"; "+why, "; ") }
+
+// edit replaces the route's rule and targets, which other routes share, by changed copies.
+func (r *Linked) edit(route func(*rule.HTTP), target func(*rule.Target)) {
+	own := *r.Rule
+	route(&own)
+	r.Rule, r.Targets = &own, slices.Clone(r.Targets)
 	for i := range r.Targets {
 		to := *r.Targets[i].Target
-		_, to.Share = requestchange.OfShare(to.Share)
+		target(&to)
 		r.Targets[i].Target = &to
 	}
-	r.Skipped = fmt.Sprintf("importing clusters skip the request headers and rewrite of this route: "+
-		"cluster %s can receive the requests, and does not export the same change for them", objector)
 }

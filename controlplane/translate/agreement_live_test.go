@@ -34,6 +34,13 @@ spec:
     - {destination: {host: reviews, subset: missing}, weight: 0}
 `
 
+const onlyNorth = `
+apiVersion: networking.istio.io/v1
+kind: DestinationRule
+metadata: {name: reviews, namespace: shop, annotations: {isthmus.dev/boundary: cluster/north}}
+spec: {host: reviews}
+`
+
 func TestOwnersRouteAppliesInImportersEnvoy(t *testing.T) {
 	parallel(t)
 	l, app := newLab(t), newBytesApp(t)
@@ -43,12 +50,20 @@ func TestOwnersRouteAppliesInImportersEnvoy(t *testing.T) {
 		l.server(exporter, 0)
 		l.gateway(exporter)
 	}
-	for client, withRoute := range map[string][]mesh.ClusterName{"agreed": {"west", "north"}, "disputed": {"west"}} {
+	for client, routes := range map[string]map[mesh.ClusterName]string{
+		"agreed":   {"west": ownersRoute, "north": ownersRoute},
+		"staged":   {"west": ownersRoute, "north": strings.Replace(ownersRoute, "100%%", "next", 1)},
+		"disputed": {"west": ownersRoute},
+		"bounded":  {"west": ownersRoute},
+	} {
 		east := l.cluster("east")
+		if client == "bounded" {
+			east.Config.Rules = compiled(t, onlyNorth)
+		}
 		east.Remote["west"], east.Remote["north"] = exported(west), exported(north)
-		for _, cluster := range withRoute {
+		for cluster, route := range routes {
 			service := east.Remote[cluster].Services[reviews]
-			service.Served, service.VirtualServices = true, [][]byte{[]byte(ownersRoute)}
+			service.Served, service.VirtualServices = true, [][]byte{[]byte(route)}
 			service.Producer = config.Producer(cluster, service)
 		}
 		var err error
@@ -64,15 +79,18 @@ func TestOwnersRouteAppliesInImportersEnvoy(t *testing.T) {
 			"/a":      {" 200 ", "x-frame-options: DENY", "x-share: a", "access-control-allow-origin: https://app.example"},
 		} {
 			response := exchanged(t, web, "GET "+path+" HTTP/1.1\r\nhost: a\r\norigin: https://app.example\r\nauthorization: mine\r\n\r\n")
+			if client == "bounded" {
+				parts = []string{" 200 "}
+			}
 			for _, want := range parts {
 				if !strings.Contains(response, want) {
 					t.Errorf("%s: the response to %s lacks %q: %q", client, path, want, response)
 				}
 			}
 		}
-		request, agreed := strings.Join(app.saw(), ""), len(withRoute) == 2
+		request, agreed := strings.Join(app.saw(), ""), client == "agreed"
 		for part, want := range map[string]bool{
-			"GET /%HOSTNAME%/a ": agreed, "GET /a ": !agreed, "x-tag: 100%\r\n": agreed, "x-tag-share": agreed,
+			"GET /%HOSTNAME%/a ": len(routes) == 2, "GET /a ": len(routes) == 1, "x-tag: 100%\r\n": agreed, "x-tag-share": agreed,
 			"authorization: mine": true, "forged": false, "x-leak": false,
 		} {
 			if strings.Contains(request, part) != want {

@@ -103,7 +103,7 @@ type Linked struct {
 	Problem string
 	// Mirrors get copies; one that there is not gets none.
 	Mirrors []Resolved
-	// Skipped says why Rule and Targets lack the request changes that another cluster's route has; empty if they do not.
+	// Skipped says why Rule and Targets lack parts of another cluster's route; empty if they do not.
 	Skipped string
 	// introduces has its requests say who calls, where not all of the virtual host do.
 	introduces rule.Fragment

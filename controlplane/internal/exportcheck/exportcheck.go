@@ -1,8 +1,9 @@
-// Package exportcheck tells a service's owner what importing clusters skip in its routes. It compiles and links the routes with
+// Package exportcheck tells a service's exporters what importing clusters skip in its routes. It compiles and links the routes with
 // the code that importers run, so it needs no response from them.
 package exportcheck
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strings"
@@ -51,7 +52,8 @@ func covers(host mesh.Host, name mesh.ServiceName) bool {
 	return rule.Covers(host, name.LocalHost()) || rule.Covers(host, name.ClusterSetHost())
 }
 
-// Skipped returns what importers omit from this cluster's routes for a service, unless another cluster owns it.
+// Skipped returns what importers omit from this cluster's routes for a service. If another cluster owns it, that is what they omit
+// from the owner's routes because the exporters disagree.
 func Skipped(s *world.Snapshot, name mesh.ServiceName) []mesh.Finding {
 	if !isExported(s, name) {
 		return nil
@@ -60,11 +62,9 @@ func Skipped(s *world.Snapshot, name mesh.ServiceName) []mesh.Finding {
 }
 
 func skipped(s *world.Snapshot, name mesh.ServiceName, rules *rule.Set) (out []mesh.Finding) {
-	if rules == nil || len(rules.Traffic) == 0 {
-		return nil
-	}
-	h := build.Host(s, name.ClusterSetHost())
-	if h != nil && h.Owner != h.Self.Cluster {
+	rules = cmp.Or(rules, &rule.Set{})
+	hasRoutes := func(e mesh.Exporter) bool { return e.Remote != nil && len(e.Remote.VirtualServices) > 0 }
+	if i := s.Imports.At(name); len(rules.Traffic) == 0 && (i == nil || !slices.ContainsFunc(i.Exporters, hasRoutes)) {
 		return nil
 	}
 	routes, export := catalog.Routes(name, rules), &mesh.ExportedService{Name: name}
@@ -72,6 +72,10 @@ func skipped(s *world.Snapshot, name mesh.ServiceName, rules *rule.Set) (out []m
 		export.VirtualServices = append(export.VirtualServices, t.Source)
 	}
 	p := config.Producer("", export)
+	h := build.Host(s, name.ClusterSetHost())
+	if h != nil && h.Owner != h.Self.Cluster {
+		return aboutOwnObjects(inImporters(s, h, p), h, routes)
+	}
 	for _, f := range p.Found {
 		if strings.HasPrefix(f.Object, config.KindService+" ") { // a limit of the whole export
 			f.Object = slices.MaxFunc(routes, func(a, b *rule.Traffic) int { return len(a.Source) - len(b.Source) }).Object.String()
@@ -82,14 +86,39 @@ func skipped(s *world.Snapshot, name mesh.ServiceName, rules *rule.Set) (out []m
 		}
 	}
 	if h != nil {
-		p.Cluster = h.Owner
-		h.Rules, h.OwnPods, h.Producers = nil, false, append(h.Producers, p)
-		for _, f := range Disagreements(s, h) {
-			f.File = ""
+		out = append(out, inImporters(s, h, p)...)
+	}
+	return append(out, unexportedBackends(s, name, p)...)
+}
+
+// inImporters returns the [Disagreements] of a cluster without pods, rules or boundaries, if this one exports p. It changes h and p.
+func inImporters(s *world.Snapshot, h *translate.Host, p *rule.Producer) []mesh.Finding {
+	asImported := func(h *translate.Host) { h.OwnPods, h.Localities.Boundaries = false, nil }
+	asImported(h)
+	p.Cluster = h.Self.Cluster
+	h.Rules, h.Producers = nil, append(h.Producers, p)
+	out := disagreements(s, h, asImported)
+	for i := range out {
+		out[i].File = ""
+	}
+	return out
+}
+
+// aboutOwnObjects moves findings about the owner's routes to each of this cluster's, or to its ServiceExport if it has none.
+func aboutOwnObjects(found []mesh.Finding, h *translate.Host, routes []*rule.Traffic) (out []mesh.Finding) {
+	for _, f := range found {
+		f.Message = fmt.Sprintf("cluster %s owns the service, with %s %s; %s", h.Owner, f.Object, f.Path, f.Message)
+		f.Path, f.Fix = "spec", "apply the same route in every cluster that exports the service"
+		for _, t := range routes {
+			f.Object = t.Object.String()
+			out = append(out, f)
+		}
+		if len(routes) == 0 {
+			f.Object = mesh.ObjectName{Kind: config.KindServiceExport, Namespace: h.Service.Namespace, Name: h.Service.Name}.String()
 			out = append(out, f)
 		}
 	}
-	return append(out, unexportedBackends(s, name, p)...)
+	return out
 }
 
 func unexportedBackends(s *world.Snapshot, name mesh.ServiceName, p *rule.Producer) (out []mesh.Finding) {
@@ -111,8 +140,12 @@ func unexportedBackends(s *world.Snapshot, name mesh.ServiceName, p *rule.Produc
 	return out
 }
 
-// Disagreements returns the owner's routes for a host whose request changes are skipped.
-func Disagreements(s *world.Snapshot, h *translate.Host) (out []mesh.Finding) {
+// Disagreements returns the owner's routes for a host whose request changes or responses this cluster skips.
+func Disagreements(s *world.Snapshot, h *translate.Host) []mesh.Finding {
+	return disagreements(s, h, func(*translate.Host) {})
+}
+
+func disagreements(s *world.Snapshot, h *translate.Host, editBackend func(*translate.Host)) (out []mesh.Finding) {
 	rules := h.For("")
 	if rules.Producer == "" {
 		return nil
@@ -122,7 +155,7 @@ func Disagreements(s *world.Snapshot, h *translate.Host) (out []mesh.Finding) {
 		if to == nil {
 			return nil, rule.Effective{}
 		}
-		to.OwnPods = to.OwnPods && rules.Producer != h.Self.Cluster // to an importer, the owner's pods are remote
+		editBackend(to)
 		return to, to.For("")
 	}
 	seen := map[rule.Origin]bool{}
@@ -136,7 +169,7 @@ func Disagreements(s *world.Snapshot, h *translate.Host) (out []mesh.Finding) {
 				out = append(out, mesh.Finding{
 					Code: mesh.CodeProducer, Level: mesh.LevelWarning, Object: l.Rule.Object.String(), Path: l.Rule.Path, Message: l.Skipped,
 					File: "exported by " + string(rules.Producer),
-					Fix:  "export the service with the same route from that cluster too, or create the route in the clients' clusters",
+					Fix:  "apply the same route in every cluster that exports the service, or create it in the clients' clusters",
 				})
 			}
 		}

@@ -55,7 +55,9 @@ var namesOfWeb = []string{"web", "web.shop.svc.clusterset.local", "web, subset: 
 
 func anyRoutesOfWeb(t *rapid.T) string {
 	hosts := append([]string{"primary", "canary", "canary.shop.svc.clusterset.local"}, namesOfWeb...)
-	return annotatedObject("VirtualService", "shop/web", "", fmt.Sprintf("{hosts: [web], http: [{%s, mirror: {host: %s}}], tcp: [{%s}]}",
+	return annotatedObject("VirtualService", "shop/web", "", fmt.Sprintf("{hosts: [web], http: [{%s%s, mirror: {host: %s}}], tcp: [{%s}]}",
+		oneOf(t, "action", "", "rewrite: {uri: /b}, ", "rewrite: {uri: /b}, headers: {request: {set: {x: a}}}, ",
+			"match: [{uri: {exact: /a}}], redirect: {uri: /b}}, {", "fault: {abort: {httpStatus: 418, percentage: {value: 1}}}, "),
 		anySplit(t, 80, hosts...), oneOf(t, "mirror", hosts...), anySplit(t, 90, hosts...)))
 }
 
