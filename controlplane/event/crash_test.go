@@ -14,7 +14,8 @@ func TestCrashDiffersFromScalingToZero(t *testing.T) {
 		"a healthy entry is deleted": {entry: true, ready: true},
 		"a pod is deleted":           {},
 	} {
-		if got := removal(c.entry, c.ready, c.draining); slices.ContainsFunc(got, func(e Event) bool { return e.Reason == Crashed }) != c.crashed {
+		got := removal(c.entry, c.ready, c.draining)
+		if slices.ContainsFunc(got, func(e Event) bool { return e.Reason == Crashed }) != c.crashed {
 			t.Errorf("%s: got %+v, want a crash: %t", name, got, c.crashed)
 		}
 	}

@@ -154,7 +154,8 @@ gateway:
 		}},
 		{"IPv4 source ranges do not leave IPv6 open", "ipFamilyPolicy: PreferDualStack\ngateway: {loadBalancerSourceRanges: [192.0.2.0/24]}",
 			map[string]string{gatewayService + "spec.ipFamilyPolicy": "SingleStack"}},
-		{"source ranges of both families", "ipFamilyPolicy: PreferDualStack\ngateway: {loadBalancerSourceRanges: [192.0.2.0/24, '2001:db8::/32']}",
+		{"source ranges of both families",
+			"ipFamilyPolicy: PreferDualStack\ngateway: {loadBalancerSourceRanges: [192.0.2.0/24, '2001:db8::/32']}",
 			map[string]string{gatewayService + "spec.ipFamilyPolicy": "PreferDualStack"}},
 		{"every replica serves", "", map[string]string{
 			"Deployment/isthmus-controlplane spec.template.metadata":    "isthmus.dev/serves-proxies:true",

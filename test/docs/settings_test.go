@@ -15,7 +15,7 @@ These are annotations unless noted. Separate the items of a list by commas.
 On [MeshSettings](meshsettings.md), you can set the field instead.
 
 An unknown or misplaced key gets the warning [ISM0132](findings.md#ism0132), with a suggestion.
-If it resembles a setting that restricts access, the edit is rejected with [ISM0136](findings.md#ism0136).
+If it has our prefix and resembles a setting that restricts access, the edit is rejected with [ISM0136](findings.md#ism0136).
 An object that is already stored with such a key only gets a warning.
 On Kubernetes, the validation webhook does not see Services, Namespaces or pods.
 There, ` + "`isthmus analyze`" + ` reports the keys of Services and Namespaces, and the injector those of the pods that it injects.
