@@ -9,6 +9,9 @@ format=$(sed -n "s/^$release //p" "$here/../../hack/compat/releases")
 work=$(mktemp -d)
 export ISTHMUS_DEMO_DIR="$work/demo" ISTHMUS_ENVOY="${ISTHMUS_ENVOY:-$here/../../.tools/envoy}" PATH="$bin:$PATH"
 trap 'isthmus demo down; rm -rf "$work"' EXIT
+if [ "$format" -ge 5 ]; then
+	"$here/record-hubs.sh" "$work/fixture/hubs"
+fi
 isthmus demo up --detach --no-app --clusters 2
 
 queries='get service -A
