@@ -43,12 +43,13 @@ func rows(b *testing.B, m *testbed.Mesh) (all []row) {
 		add("burst", row{length: brief, burst: traffic.Burst{Protocol: protocol, Count: count}, limited: limited}, s)
 	}
 	pods := m.ApplicationFaults(b)
+	// The restarts are first, because a gateway would wait for the idle connections that other rows leave.
+	add("restarted", row{}, m.Restarts()...)
 	add("baseline", row{length: brief}, m.NoFault())
 	add("pods", row{length: brief}, pods...)
 	add("killed", row{length: brief}, m.Kills()...)
 	add("paused", row{length: brief}, named(b, m.Pauses(), "local-sidecar"))
 	add("frozen", row{length: long}, named(b, m.Freezes(), "gateway"), m.Partition())
-	add("restarted", row{}, m.Restarts()...)
 	add("baseline", row{length: brief, limited: true}, m.NoFault())
 	add("pods", row{length: brief, limited: true}, named(b, pods, "all-drop"))
 	add("killed", row{length: brief, limited: true}, named(b, m.Kills(), "gateway"))
