@@ -30,14 +30,14 @@ func TestEachVersionNeedsACounterpart(t *testing.T) {
 		{[]Guard{open}, []Guard{open, closed}, "shop/nobody"},
 		{[]Guard{closed, open}, []Guard{closed}, "shop/nobody"},
 	} {
-		if got := Denies(&Summary{c.from}, &Summary{c.to}, client); got != c.want {
+		if got := Denies(&Summary{Guards: c.from}, &Summary{Guards: c.to}, client); got != c.want {
 			t.Errorf("from %v to %v: got %q, want %q", c.from, c.to, got, c.want)
 		}
 	}
 }
 
 func TestNoClientMovesToAnUnreadableSummary(t *testing.T) {
-	many := &Summary{[]Guard{{Rules: make([]Rule, maxTerms+1)}}}
+	many := &Summary{Guards: []Guard{{Rules: make([]Rule, maxTerms+1)}}}
 	for _, data := range [][]byte{
 		[]byte("{"), []byte("{}"), []byte(`{"guards": [{"allow": "\u001b[2J", "rules": [{}]}]}`), many.Encode(), many.Public("west.mesh"),
 	} {
@@ -49,7 +49,7 @@ func TestNoClientMovesToAnUnreadableSummary(t *testing.T) {
 
 func FuzzDecode(f *testing.F) {
 	rule := Rule{Deny: "shop/a", Clients: []Clients{{Patterns: slices.Repeat([]string{strings.Repeat("*e", 14)}, maxTerms-2)}}}
-	f.Add((&Summary{[]Guard{{Rules: []Rule{rule}}}}).Encode())
+	f.Add((&Summary{Guards: []Guard{{Rules: []Rule{rule}}}}).Encode())
 	f.Fuzz(func(t *testing.T, data []byte) {
 		if s := Decode(data); len(s.Key(client)) > maxTerms || strings.Contains(Denies(nil, s, client)+Denies(s, s, client), "\n") {
 			t.Errorf("%q passes the limits", data)

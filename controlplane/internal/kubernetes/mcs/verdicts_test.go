@@ -60,6 +60,7 @@ func anyExporters(t *rapid.T) (world.Folded, map[string][]mesh.Member) {
 		mesh.SetObject{Name: mesh.ObjectName{Kind: "Service", Namespace: "shop", Name: "web"}, Value: &mesh.Service{
 			Name: web, Ports: httpPorts, Selector: labels, Traits: &mesh.Traits{Ports: declared},
 		}},
+		mesh.SetObject{Name: mesh.ObjectName{Kind: "Namespace", Namespace: "shop", Name: "shop"}, Value: &mesh.Namespace{Global: true}},
 		mesh.SetEdgePorts{Ports: map[mesh.ServiceName]mesh.EdgePorts{web: {80: 20000}}},
 		mesh.SetVIPs{VIPs: map[mesh.Host]netip.Addr{web.ClusterSetHost(): netip.MustParseAddr("240.240.0.1")}},
 	}
