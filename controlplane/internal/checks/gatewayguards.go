@@ -70,7 +70,7 @@ func isLabelledGateway(w *mesh.Workload) bool {
 }
 
 func guardsOf(s *world.Snapshot, w *mesh.Workload) []*rule.Access {
-	return rule.GuardFor(w.LabelSets(), rule.LevelsOf(w.Name.Namespace, s.Mesh, s.Access.At), s.Mesh).Said
+	return rule.GuardFor(s.Injected(w).LabelSets(), rule.LevelsOf(w.Name.Namespace, s.Mesh, s.Access.At), s.Mesh).Said
 }
 
 // leftBehind returns the objects that were written for a gateway like w, in a namespace where none runs.
