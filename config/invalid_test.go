@@ -60,6 +60,9 @@ func effectOf(value any) string {
 		s := o.Scope
 		add(s.Closed != nil, "REGISTRY_ONLY %v", s.Closed != nil && *s.Closed)
 		add(!s.Everything, "hosts %v", s.Shown)
+		for _, l := range s.Ingress {
+			add(l.TLS, "port %d closed", l.Port.Number)
+		}
 		add(len(s.Labels) > 0, "for %v", s.Labels)
 	case o != nil && o.Mesh != nil:
 		add(o.Mesh.Closed, "REGISTRY_ONLY")
@@ -107,6 +110,7 @@ func TestInvalidStoredObjectOfEveryKind(t *testing.T) {
 		{"REGISTRY_ONLY and valid hosts hold", KindSidecar, "", "{workloadSelector: {labels: {app: web}}, " + registry + ", egress: [{bind: 127.0.0.1, hosts: [./*, typo]}]}",
 			"REGISTRY_ONLY true, hosts [{. *}], for map[app:web]"},
 		{"REGISTRY_ONLY holds next to an invalid field", KindSidecar, "", "{outboundTrafficPolicy: {mode: REGISTRY_ONLY, egressProxy: {host: a.example}}}", "REGISTRY_ONLY true"},
+		{"a demand for TLS holds", KindSidecar, "", "{ingress: [{port: {number: 8443}, tls: {mode: MUTUAL}}], new: 1}", "port 8443 closed"},
 		{"ALLOW_ANY does not hold", KindSidecar, "", "{outboundTrafficPolicy: {mode: ALLOW_ANY}, new: 1}", "nothing"},
 
 		{"valid fields hold", KindMeshSettings, "", "{rootNamespace: mesh, " + registry + ", ingressClass: istio, extensionProviders: [{name: broken}, " + provider + "]}", "REGISTRY_ONLY, root mesh, providers [opa]"},
