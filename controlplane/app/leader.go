@@ -80,10 +80,7 @@ func (r *process) lead(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	allocator := commit.New(commit.Config{
-		Store: settings.Allocations, Leap: settings.Leap, Snapshot: state.Snapshot, Watch: state.Watch, Send: state.Send, Logger: levels.Of(c.Log, "world"),
-		Moved: local.Proxies.Tracker.MovedSlots(),
-	})
+	allocator := r.newAllocator(settings, local)
 	trust := adminapi.Trust{Core: core}.WithSchedule(c.RootRotationInterval, levels.Of(c.Log, "federation"))
 	local.Schedule = trust.Schedule
 	metrics := observability.NewServer(observability.ServerConfig{
@@ -127,6 +124,14 @@ func (r *process) lead(ctx context.Context) error {
 
 func newGateways(c Config, cluster platform.Cluster, core *peers.Core) adminapi.Gateways {
 	return adminapi.Gateways{Find: cluster.Gateways, Peers: core, DeclaredHubs: c.Kubernetes != nil && c.Kubernetes.Federation.Via != ""}
+}
+
+// newAllocator builds the part that assigns virtual IPs and slots.
+func (r *process) newAllocator(settings platform.Settings, local *observability.Cluster) *commit.Committer {
+	return commit.New(commit.Config{
+		Store: settings.Allocations, Leap: settings.Leap, Snapshot: r.state.Snapshot, Watch: r.state.Watch, Send: r.state.Send,
+		Moved: local.Proxies.Tracker.MovedSlots(), Logger: levels.Of(r.Log, "world"),
+	})
 }
 
 // newIssuers builds the part that fetches the keys of JWT issuers.

@@ -25,7 +25,7 @@ func clientsOf(s *world.Snapshot) (out []*mesh.Workload) {
 	first := map[string]*mesh.Workload{}
 	for _, w := range s.Workloads.All() {
 		if !w.Bare && !w.Edge {
-			first[w.Name.Namespace+"/"+w.ServiceAccount+"/"+w.Labels["app"]] = w
+			first[w.Name.Namespace+"/"+w.ServiceAccount+"/"+w.Labels["app"]] = s.Injected(w)
 		}
 	}
 	for _, key := range slices.Sorted(maps.Keys(first)) {
