@@ -43,7 +43,6 @@ func rows(b *testing.B, m *testbed.Mesh) (all []row) {
 		add("burst", row{length: brief, burst: traffic.Burst{Protocol: protocol, Count: count}, limited: limited}, s)
 	}
 	pods := m.ApplicationFaults(b)
-	// The restarts are first, because a gateway would wait for the idle connections that other rows leave.
 	add("restarted", row{}, m.Restarts()...)
 	add("baseline", row{length: brief}, m.NoFault())
 	add("pods", row{length: brief}, pods...)
