@@ -72,11 +72,11 @@ func newRetryLab(t *testing.T, zones, rules string) *retryLab {
 	l.west = newStandIn(t, "west", fmt.Sprintf("127.0.0.1:%d", l.westPort))
 	var addresses []string
 	for i := range zones {
-		addresses = append(addresses, podIP(10+i))
+		addresses = append(addresses, l.podIP(10+i))
 		l.pods = append(l.pods, newStandIn(t, "east", fmt.Sprintf("%s:%d", addresses[i], httpPort)))
 	}
 	l.east = l.cluster("east", addresses...)
-	l.east.Remote["west"] = exported(l.cluster("west", podIP(1)))
+	l.east.Remote["west"] = exported(l.cluster("west", l.podIP(1)))
 	l.east.Workloads[mesh.WorkloadName{Namespace: "shop", Name: "caller"}].Zone = "a"
 	for i, zone := range zones {
 		l.workload(i).Zone = string(zone)
