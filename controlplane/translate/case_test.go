@@ -286,7 +286,6 @@ func asJSON(t testing.TB, m proto.Message) map[string]any {
 }
 
 // TestEndpointsTouchOneResource: the health of one workload changes nothing but the endpoints of its own hosts.
-// Only if a single pod remains does the retry policy of its clusterset name change too.
 func TestEndpointsTouchOneResource(t *testing.T) {
 	a := golden.Open(t, "testdata/priorities.txtar")
 	s, p, _ := load(t, a)
@@ -295,13 +294,10 @@ func TestEndpointsTouchOneResource(t *testing.T) {
 	extra.Name.Name, extra.Address = "ratings-extra", netip.MustParseAddr("10.9.9.9")
 	state := world.Folded{}.Apply(append(s.updates(), mesh.SetWorkload{Workload: &extra})...)
 	const endpoints = xds.EndpointType + ":[outbound|8080||ratings.shop.svc.cluster.local outbound|8080||ratings.shop.svc.clusterset.local]"
-	for _, c := range []struct {
-		pod  mesh.WorkloadName
-		want string
-	}{{extra.Name, endpoints}, {first, endpoints + " " + xds.RouteType + ":[ratings.shop.svc.clusterset.local:8080]"}} {
+	for _, pod := range []mesh.WorkloadName{extra.Name, first} {
 		plan := build.From(state.Snapshot(), testOptions)
 		before, own := plan.For(p, build.Own{})
-		state = state.Apply(mesh.SetHealth{Name: c.pod})
+		state = state.Apply(mesh.SetHealth{Name: pod})
 		after, _ := plan.Step(state.Snapshot()).For(p, own)
 		got := map[string][]string{}
 		for _, typeURL := range after.Types() {
@@ -310,7 +306,7 @@ func TestEndpointsTouchOneResource(t *testing.T) {
 				got[typeURL] = append(names, removed...)
 			}
 		}
-		want := "map[" + c.want + "]"
+		want := "map[" + endpoints + "]"
 		if fmt.Sprint(got) != want {
 			t.Errorf("got changes of %v, want %s", got, want)
 		}
