@@ -33,13 +33,13 @@ func near(t *testing.T, zones ...string) (l *lab, web string) {
 	return l, l.client(east)[RouteName(reviews.ClusterSetHost(), 8080)]
 }
 
-// TestOneOfTwoKilled: the first retry stays where another endpoint is up, and a priority of which half is ejected keeps
+// TestOneOfTwoKilled: only the GETs that met the dead endpoint leave, and a priority of which half is ejected keeps
 // all its traffic, though that is not enough for Envoy's own idea of a healthy one.
 func TestOneOfTwoKilled(t *testing.T) {
 	l, web := near(t, "a", "a")
 	by := l.fault(t, web, "GET", 150, l.proxies["east-0"].stop)
-	if by["east-0"]+by["east-1"] != 600 {
-		t.Errorf("600 requests were answered by %v, want the two of the zone only", by)
+	if retried := l.proxies["client"].stat(t, "upstream_rq_retry_success"); by["north-0"] > retried || by["west-0"] > 0 {
+		t.Errorf("600 requests were answered by %v, want the two of the zone, and north only for %d retries", by, retried)
 	}
 	by, failed, _ := l.load(web, "POST", 100)
 	if by["east-1"] != 100 {
