@@ -107,6 +107,10 @@ func TestGrowthOfTheFederationKeepsFilterChains(t *testing.T) {
 	for _, object := range growthRules {
 		starts = append(starts, advance(translated{plan: build.New(translate.Options{})}, analyze.Applied(base, decode(t, exports+object))))
 	}
+	headless := *base.Snapshot().Services.At(mesh.ServiceName{Namespace: "shop", Name: "db"}) // files cannot declare one
+	headless.Headless = true
+	starts = append(starts, advance(starts[0], starts[0].state.Apply(
+		mesh.SetObject{Name: mesh.ObjectName{Kind: "Service", Namespace: "shop", Name: "db"}, Value: &headless})))
 	rapid.Check(t, func(draw *rapid.T) {
 		before := starts[rapid.IntRange(0, len(starts)-1).Draw(draw, "rule")]
 		for n := range byte(5) {
