@@ -1,6 +1,7 @@
 package e2e
 
 import (
+	"os"
 	"regexp"
 	"syscall"
 	"testing"
@@ -27,13 +28,17 @@ func returningPodGetsItsShare(t *testing.T, d *demo) {
 			return ""
 		})
 	}
+	decode(t, "demo status", d.isthmus(t, "east", "demo", "status", "-o", "json"), &d.doc) // the gateway may have restarted
+	agent, err := os.FindProcess(d.nodePID(t, "north"))
+	if err != nil {
+		t.Fatal(err)
+	}
 	signalAgent := func(s syscall.Signal) {
-		for _, c := range d.cluster(t, "north").Components {
-			if c.Kind == "gateway" && (c.PID <= 0 || syscall.Kill(c.PID, s) != nil) {
-				t.Errorf("cannot signal %+v", c)
-			}
+		if err := agent.Signal(s); err != nil {
+			t.Fatal(err)
 		}
 	}
+	defer signalAgent(syscall.SIGCONT)
 	defer listed("east 2/2")
 	for _, app := range []string{"east/ratings-1/app", "east/ratings-2/app"} {
 		d.fault(t, "kill", app)
@@ -44,7 +49,6 @@ func returningPodGetsItsShare(t *testing.T, d *demo) {
 		listed("north 1/2")
 		servedBy(1)
 		signalAgent(syscall.SIGSTOP)
-		t.Cleanup(func() { signalAgent(syscall.SIGCONT) })
 		d.fault(t, "restore", "north/ratings-2/app")
 		listed("north 2/2")
 		servedBy(1)
