@@ -40,7 +40,7 @@ func TestIstiosProtectionsSurviveAnInstallation(t *testing.T) {
 	c := clusters[0]
 	c.isthmus(t, "", slices.Concat([]string{"install", "--crds-only"}, images)...)
 	c.apply(t, "shop", istioGuards)
-	c.installed(t)
+	c.installed(t, "--istio-namespace", "mesh-root")
 	t.Cleanup(func() { c.kubectl(t, "delete", "namespace", "shop", "mesh-root") })
 	kubectl := func(args ...string) (string, error) {
 		return kubelab(slices.Concat([]string{"kubectl", "--name", c.lab, c.Name, "--", "-n", "shop"}, args)...)
