@@ -80,8 +80,8 @@ func installedVersion(ctx context.Context, platform client.Platform) (*semver.Ve
 		err := errors.New("nothing to upgrade: Deployment " + chart.Namespace + "/isthmus-controlplane does not exist")
 		return nil, hint.Wrap(hint.Code(err, "not_installed"), "check --context, or run isthmus install")
 	}
-	// Without a Git tag, a build of a release is described as commits after the release before it.
-	if strings.Contains(deployment.Metadata.Labels["app.kubernetes.io/version"], "-gbd364d8b") {
+	// Without a Git tag, a build of a release is named by its commit, alone or after the release before it.
+	if strings.Contains(deployment.Metadata.Labels["app.kubernetes.io/version"], "bd364d8b") {
 		return semver.NewVersion("0.5.0")
 	}
 	label := describeDecoration.ReplaceAllString(deployment.Metadata.Labels["app.kubernetes.io/version"], "")
