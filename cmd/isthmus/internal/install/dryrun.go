@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"regexp"
+	"slices"
 	"strings"
 
 	"github.com/Masterminds/semver/v3"
@@ -91,6 +92,13 @@ func installedVersion(ctx context.Context, platform client.Platform) (*semver.Ve
 	// A build without a Git tag. 0.2.0 is the first release with a chart, and 0.3.0 added this label.
 	if deployment.Spec.Template.Metadata.Labels["isthmus.dev/serves-proxies"] == "" {
 		return semver.NewVersion("0.2.0")
+	}
+	// 0.5.0 added this permission. A role that cannot be read has no rules.
+	role, _ := readObject(ctx, platform, "rbac.authorization.k8s.io/v1", "ClusterRole", "", "isthmus-controlplane")
+	for _, rule := range role.Rules {
+		if slices.Contains(rule.Resources, "*/status") {
+			return semver.NewVersion("0.5.0")
+		}
 	}
 	// 0.4.0 added this policy. If it is turned off or cannot be read, the user only gets more entries to review.
 	policy, err := readObject(ctx, platform, "admissionregistration.k8s.io/v1", "ValidatingAdmissionPolicy", "", "isthmus-controlplane")

@@ -61,6 +61,7 @@ type liveObject struct {
 		}
 	}
 	Webhooks []struct{ Name string }
+	Rules    []struct{ Resources []string }
 }
 
 type liveContainer struct {
