@@ -1,0 +1,79 @@
+package istiodiff
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+
+	"isthmus.dev/isthmus/mesh"
+)
+
+// KindMeshConfig is the Kind of the Object whose Fields are Istio's meshConfig.
+const KindMeshConfig = "MeshConfig"
+
+// Object is one of a user's objects.
+type Object struct {
+	Kind, Namespace, Name string
+	// Fields is the whole object as decoded JSON.
+	Fields map[string]any
+}
+
+// Match is a row and an object that is exposed to it.
+type Match struct {
+	Row *Row
+	// Object is "Kind namespace/name".
+	Object string
+	// Finding is the element of the findings that showed the difference; nil if a field did.
+	Finding *mesh.Finding
+}
+
+// Detect returns the matches in the order of the list, once for each row and object or finding. Its cost is linear in the input.
+func Detect(objects []Object, findings []mesh.Finding) []Match {
+	var matches []Match
+	rows := Rows()
+	for i := range rows {
+		row := &rows[i]
+		for _, o := range objects {
+			if slices.ContainsFunc(row.Signs, func(s Sign) bool { return s.inObject(o) }) {
+				matches = append(matches, Match{Row: row, Object: o.Kind + " " + o.Namespace + "/" + o.Name})
+			}
+		}
+		for j := range findings {
+			f := &findings[j]
+			if slices.ContainsFunc(row.Signs, func(s Sign) bool { return s.inFinding(f) }) {
+				matches = append(matches, Match{Row: row, Object: f.Object, Finding: f})
+			}
+		}
+	}
+	return matches
+}
+
+func (s Sign) inFinding(f *mesh.Finding) bool {
+	return s.Code != "" && s.Code == f.Code && (s.Kind == "" || strings.HasPrefix(f.Object, s.Kind+" ")) &&
+		(s.Value == nil || s.Value.MatchString(f.Path+": "+f.Message))
+}
+
+func (s Sign) inObject(o Object) bool {
+	return s.Code == "" && s.Kind == o.Kind && s.at(o.Fields, s.Field)
+}
+
+// at reports whether the rest of the sign's field leads from a value to one that matches.
+func (s Sign) at(value any, rest string) bool {
+	if items, isList := value.([]any); isList {
+		return slices.ContainsFunc(items, func(item any) bool { return s.at(item, rest) })
+	}
+	if rest == "" {
+		return value != nil && (s.Value == nil || s.Value.MatchString(fmt.Sprint(value)))
+	}
+	key, rest, _ := strings.Cut(rest, ".")
+	fields, _ := value.(map[string]any)
+	if key != "*" {
+		return s.at(fields[key], rest)
+	}
+	for _, field := range fields {
+		if s.at(field, rest) {
+			return true
+		}
+	}
+	return false
+}
