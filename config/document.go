@@ -32,6 +32,8 @@ type document struct {
 type reader struct {
 	r    *report
 	each func(document)
+	// whole keeps all fields of other projects' objects.
+	whole bool
 	// count is the number of documents and list items in all files so far.
 	count int
 
@@ -150,7 +152,10 @@ func (d *reader) node(n *yaml.Node, depth int) {
 		}
 		return
 	}
-	if n = d.expand(identityIfSkipped(n)); n == nil {
+	if !d.whole {
+		n = identityIfSkipped(n)
+	}
+	if n = d.expand(n); n == nil {
 		return
 	}
 	switch items, isList := itemsOf(n); {

@@ -44,6 +44,19 @@ func IstioConfiguration(files []File, defaultNamespace string) (out istioinstall
 	return out
 }
 
+// Documents returns the objects of every kind in files, as decoded JSON. It omits those that cannot be read.
+func Documents(files []File) (out []map[string]any) {
+	in := reader{r: &report{}, whole: true, each: func(doc document) {
+		if value, err := toJSON(doc.root); err == nil {
+			out = append(out, value.(map[string]any)) // a document is a mapping
+		}
+	}}
+	for _, f := range files {
+		in.read(f)
+	}
+	return out
+}
+
 // istioField returns the field in which an object configures an Istio installation, or "" for any other object.
 func istioField(root *yaml.Node) string {
 	group, _ := splitAPIVersion(text(root, "apiVersion"))

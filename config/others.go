@@ -8,6 +8,7 @@ import (
 	"go.yaml.in/yaml/v3"
 
 	"isthmus.dev/isthmus/internal/guard"
+	"isthmus.dev/isthmus/internal/istioinstall"
 	"isthmus.dev/isthmus/internal/nearest"
 	"isthmus.dev/isthmus/mesh"
 )
@@ -152,6 +153,8 @@ func findKind(doc document, o Object, r *report) (kind, bool) {
 		report(mesh.CodeNotSupported, "kind", "kind %s of %s is not supported yet", o.Kind, group)("%s", alternativeTo(o.Kind, doc.root))
 	case istioField(doc.root) != "":
 		skip("configures Istio's installation")("isthmus migrate prints the MeshSettings and Helm values that match it")
+	case istioinstall.OtherMesh(group) != "":
+		skip("configures " + istioinstall.OtherMesh(group))("Isthmus does not enforce it; rewrite it in Istio's API before its pods move")
 	case group != gatewayAPIGroup && othersKind(group, o.Kind):
 		if fix := skip("is not mesh configuration"); ok {
 			fix("apply it with kubectl; if you meant the mesh's %s, set apiVersion: %s", o.Kind, k.APIVersion())

@@ -41,6 +41,30 @@ func migrationCodes() []Code {
 			"Only `istio-system` and `aks-istio-system`, or the namespaces in `--istio-namespace`, supply Istio's meshConfig and root " +
 				"certificate. Another namespace has an object that looks like a meshConfig, or the named ones have none.",
 			"If istiod runs elsewhere, pass `--istio-namespace`. Never name a namespace in which tenants can write ConfigMaps."},
+		{"ISM0146", "Pod changes when it moves", "",
+			"`isthmus migrate` runs the injector over each workload. It is an error if a pod with Istio's proxy would be rejected, " +
+				"or would get no proxy. A warning names a setting without effect, or a pod that gets its first sidecar.",
+			"Change the pod template as the finding says."},
+		{"ISM0147", "NetworkPolicy blocks the control plane", "",
+			"The NetworkPolicies of a pod do not allow egress to port 15012 in `isthmus-system`, so its proxy could not start. " +
+				"Only `isthmus migrate` reports it.",
+			"Add an egress rule for that namespace and port, in addition to the one for istiod."},
+		{"ISM0148", "Object behaves differently than in Istio", "",
+			"`isthmus migrate` found a known difference from Istio. It is an error if working traffic would fail, or denied traffic " +
+				"would pass. It is a warning if that depends on what the applications send.",
+			"Change the object as the finding says."},
+		{"ISM0149", "Monitor depends on Istio's proxy", "",
+			"A PodMonitor or ServiceMonitor selects the container `istio-proxy` or Envoy's port 15090. " +
+				"Prometheus stops scraping a pod when it moves.",
+			"Add an endpoint for the port `isthmus-metrics`."},
+		{"ISM0170", "Object configures another mesh", "",
+			"`isthmus migrate` converts only Istio's configuration. " +
+				"Isthmus does not enforce the policies of Linkerd, Kuma or Consul.",
+			"Rewrite the object in Istio's API, and delete it."},
+		{"ISM0171", "No running injector serves the pod", "",
+			"A namespace or pod asks for a sidecar, but no running injector selects it, so it enforces no policy. " +
+				"Or a webhook of Istio's remains without istiod, and rejects the objects that it matches.",
+			"Run the steps that `isthmus migrate` prints."},
 		{"ISM0163", "Guard matches nothing at its gateways", "",
 			"An AuthorizationPolicy or an EnvoyFilter's guard names a port, host or route that none of its running gateways has, " +
 				"so it protects nothing. It blocks `isthmus migrate`. With `strictGuards`, a control plane reports an error " +

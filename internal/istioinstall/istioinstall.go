@@ -104,3 +104,25 @@ type Pod struct {
 	Namespace, Name string
 	Role            Role
 }
+
+// Inventory is a cluster's objects, as decoded JSON.
+type Inventory struct {
+	Objects []map[string]any
+	// Denied names the resources that RBAC did not allow listing.
+	Denied []string
+	// ClusterDomain is that of the installed control plane, if any.
+	ClusterDomain string
+}
+
+// OtherMesh names the mesh, other than Istio, that an API group configures; "" if there is none.
+func OtherMesh(group string) string {
+	switch group {
+	case "linkerd.io", "policy.linkerd.io":
+		return "Linkerd"
+	case "kuma.io":
+		return "Kuma"
+	case "consul.hashicorp.com":
+		return "Consul"
+	}
+	return ""
+}
