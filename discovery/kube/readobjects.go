@@ -51,9 +51,10 @@ func (c *Client) Inventory(ctx context.Context, more ...string) (out istioinstal
 	return out, nil
 }
 
-// UpdatesOf returns what a control plane would learn from an API server with some objects, and the findings in their status.
-// It ignores the kinds that a control plane does not watch, and changes no object.
-func UpdatesOf(objects []map[string]any, domain mesh.ClusterDomain) (out []mesh.Update, inStatus []mesh.Finding) {
+// ContentsOf returns what a control plane would learn from an API server with some objects, so a pod with Istio's sidecar counts
+// as one without a sidecar. It ignores the kinds that a control plane does not watch, and changes no object.
+func ContentsOf(objects []map[string]any, domain mesh.ClusterDomain) *Contents {
+	c := &Contents{ClusterDomain: domain}
 	out, compiler := []mesh.Update{settings(nil, domain)}, &config.Compiler{ClusterDomain: domain}
 	entries, isPod := map[mesh.WorkloadName]entry{}, map[mesh.WorkloadName]bool{}
 	endpoints := map[mesh.ServiceName]map[string][]mesh.Listed{}
@@ -62,10 +63,10 @@ func UpdatesOf(objects []map[string]any, domain mesh.ClusterDomain) (out []mesh.
 		name := mesh.WorkloadName{Namespace: u.GetNamespace(), Name: u.GetName()}
 		switch kind := kindOf(u); {
 		case kind == "Pod":
-			if p := typedAs[corev1.Pod](object); isWorkload(p) {
-				if w := workloadOf(p, ""); w != nil {
-					out, isPod[name] = append(out, mesh.SetWorkload{Workload: w}), true
-				}
+			p := typedAs[corev1.Pod](object)
+			c.notePod(p)
+			if w := workloadOf(p, ""); w != nil && isWorkload(p) {
+				out, isPod[name] = append(out, mesh.SetWorkload{Workload: w}), true
 			}
 		case kind == "EndpointSlice":
 			slice := typedAs[discoveryv1.EndpointSlice](object)
@@ -80,9 +81,10 @@ func UpdatesOf(objects []map[string]any, domain mesh.ClusterDomain) (out []mesh.
 		case kind == "GatewayClass":
 			out = append(out, contextUpdates(gatewayClassResource.WithVersion("v1"), name.Name, u)...)
 		case kind == config.KindWorkloadEntry:
+			c.noteEntry(u)
 			entries[name] = entryOf(compiler, u.DeepCopy())
 		case kind == config.KindService, slices.Contains(groups, u.GroupVersionKind().Group):
-			out, inStatus = append(out, compiled(compiler, u.DeepCopy())), append(inStatus, reported(u)...)
+			out, c.Reported = append(out, compiled(compiler, u.DeepCopy())), append(c.Reported, reported(u)...)
 		}
 	}
 	for service, bySlice := range endpoints {
@@ -91,7 +93,8 @@ func UpdatesOf(objects []map[string]any, domain mesh.ClusterDomain) (out []mesh.
 	for name, e := range entries {
 		out = append(out, e.updates(name, isPod[name])...)
 	}
-	return out, inStatus
+	c.Updates = out
+	return c
 }
 
 // typedAs converts an object that an API server has validated.
