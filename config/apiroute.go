@@ -41,7 +41,7 @@ var routeFields = slices.Concat(beneath([]string{"spec.parentRefs"}, []field{
 
 var backendFields = []field{
 	{path: "group", producer: allow, test: routeTest},
-	{path: "kind", producer: allow, standard: "Service", note: "Service, or ServiceImport of group `multicluster.x-k8s.io`.", test: routeTest},
+	{path: "kind", producer: allow, standard: "Service", note: "Service, ServiceImport of group `multicluster.x-k8s.io`, or Hostname of group `networking.istio.io`. A Hostname is the full name of a Service or of a ServiceEntry's host.", test: routeTest},
 	{path: "name", producer: allow, note: siblingsNote, test: routeTest},
 	{path: "namespace", producer: allow, standard: "the route's", note: "At a Gateway, another namespace must have a ReferenceGrant.", test: "controlplane/internal/attach TestGrants"},
 	{path: "port", producer: allow, test: routeTest},
@@ -132,12 +132,18 @@ func (m *maker) backend(ref gatewayv1.BackendObjectReference, weight int32, at s
 		Namespace: cmp.Or(string(valueOr(ref.Namespace, "")), m.item.Namespace), Name: string(ref.Name),
 	}
 	out := rule.Target{Origin: m.origin(at...), Host: hostOf(to), Weight: uint32(weight)}
+	hostname := to.Group == "networking.istio.io" && to.Kind == "Hostname"
+	if hostname {
+		out.Host = mesh.Host(m.item.ClusterDomain.Canonical(to.Name))
+	}
 	switch {
 	case weight < 0 || weight > maxRouteWeight:
 		m.invalid(at.at("weight"), "weight %d is not in 0..%d", weight, maxRouteWeight)
+	case hostname && (ref.Namespace != nil || ref.Port == nil || !isHostName(strings.TrimPrefix(to.Name, "*."))):
+		out.Host, out.Refused = "", "a backend of kind Hostname needs a fully qualified name, a port and no namespace"
 	case out.Host == "":
 		out.Refused = fmt.Sprintf("backend kind %.64q of group %.64q is not supported; use a Service or a ServiceImport", to.Kind, to.Group)
-	case !inRegistry(string(out.Host)):
+	case !hostname && !inRegistry(string(out.Host)):
 		m.invalid(at.at("name"), "%q is not a valid name for a %s", to.Namespace+"/"+to.Name, to.Kind)("set name to the Service's name alone, and namespace if it differs from the route's")
 	case ref.Port == nil:
 		m.invalid(at.at("port"), "the backend has no port")("set port to a port of the %s", to.Kind)

@@ -15,6 +15,8 @@ func serviceReferences(kind string) []string {
 	switch kind {
 	case KindVirtualService:
 		return []string{"http.route.destination.host", "http.mirror.host", "http.mirrors.destination.host", "tcp.route.destination.host", "tls.route.destination.host"}
+	case KindService:
+		return []string{"externalName"}
 	case KindDestinationRule:
 		return []string{"host"}
 	case KindServiceEntry: // so that it cannot claim a Service's name

@@ -159,7 +159,7 @@ func TestKubernetesAcceptsEveryValidService(t *testing.T) {
 	for spec, want := range map[string]string{
 		ports + "clusterIP: None": "in the mesh", ports + "ipFamilyPolicy: RequireDualStack, ipFamilies: [IPv4, IPv6]": "in the mesh",
 		ports + "publishNotReadyAddresses: true, trafficDistribution: PreferClose, externalIPs: [192.0.2.1]": "in the mesh",
-		"clusterIP: None": "outside", "type: ExternalName, externalName: example.com": "outside", "ports: [{port: 53, protocol: UDP}]": "outside",
+		"clusterIP: None": "outside", "type: ExternalName, externalName: example.com": "in the mesh", "ports: [{port: 53, protocol: UDP}]": "outside",
 		ports + "sessionAffinity: ClientIP, sessionAffinityConfig: {clientIP: {timeoutSeconds: 5}}": "in the mesh", ports + "ipFamilies: [IPv6]": "outside",
 		ports + "ipFamilyPolicy: RequireDualStack, ipFamilies: [IPv6, IPv4]": "in the mesh",
 		"selector: {a: b}": "rejected", ports + "type: Nodeport": "rejected", ports + "clusterIp: None": "rejected",

@@ -1,7 +1,6 @@
 package config
 
 import (
-	"cmp"
 	"slices"
 	"sync"
 
@@ -38,13 +37,12 @@ func lowerKubernetesService(m *maker) any {
 		m.r.at(n, m.item.ID().String()).level(level, mesh.CodeSkipped, "", path, "%s, so the mesh does not handle its traffic", why)("%s", fix)
 		return nil
 	}
-	isTCP := func(p corev1.ServicePort) bool { return cmp.Or(p.Protocol, corev1.ProtocolTCP) == corev1.ProtocolTCP }
 	switch {
 	case spec.Type == corev1.ServiceTypeExternalName:
-		return outside(mesh.LevelInfo, "type", "an ExternalName Service is only a DNS alias", "to apply mesh rules to the external host, add a ServiceEntry for it")
+		return m.externalName(spec)
 	case len(spec.Ports) == 0 && isHeadless(spec):
 		return outside(mesh.LevelInfo, "clusterIP", "the headless Service has no ports", "to use mTLS for connections to its pods, list their ports")
-	case len(spec.Ports) > 0 && !slices.ContainsFunc(spec.Ports, isTCP):
+	case len(spec.Ports) > 0 && !slices.ContainsFunc(spec.Ports, isTCPPort):
 		return outside(mesh.LevelInfo, "ports", "the Service has no TCP port", "no change is needed")
 	case len(spec.Ports) > maxPorts:
 		return outside(mesh.LevelWarning, "ports", "the Service has too many ports", "split it into Services with at most 64 ports each")

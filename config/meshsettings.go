@@ -89,6 +89,7 @@ func lowerMeshSettings(m *maker, spec *meshconfig.MeshConfig) *rule.Object {
 	out.RequireGuards, out.Tracing = m.setting(settings.RequireGuards).Optional(), m.meshTracing(spec.GetDefaultConfig().GetTracing())
 	out.LuaNamespaces = m.luaNamespaces()
 	out.Protocols.TCPKeepalive = m.meshKeepalive(spec)
+	out.Protocols.RouteByHost = m.setting(settings.RouteByHost).Bool
 	out.Global = m.setting(settings.Global).Bool
 	if spec.OutboundTrafficPolicy != nil {
 		m.emptyOutboundPolicy()

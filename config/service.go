@@ -26,6 +26,12 @@ func lowerService(m *maker) any {
 	if !ok {
 		return nil
 	}
+	if spec.Type == corev1.ServiceTypeExternalName {
+		return m.externalName(spec)
+	}
+	if spec.ExternalName != "" {
+		m.invalid(step{"spec", "externalName"}, "externalName has no effect on a Service of this type")("set type: ExternalName, or remove the field")
+	}
 	if isHeadless(spec) {
 		m.unsupported([]any{"spec", "clusterIP"}, "a headless service (clusterIP: None) is supported only on Kubernetes")(
 			"remove clusterIP: the mesh assigns the service a virtual IP")

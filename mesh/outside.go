@@ -30,6 +30,8 @@ type Outside struct {
 	Ranges []netip.Prefix `json:",omitempty"`
 	// KeepsDestination is set if connections to Ranges go to their original destination rather than to Endpoints.
 	KeepsDestination bool `json:",omitempty"`
+	// NoResolution is set if the entry has the resolution NONE.
+	NoResolution bool `json:"-"`
 	// Contested are further addresses, which an older entry claims too. They lead here for the callers for whom this entry wins.
 	Contested []netip.Addr `json:",omitempty"`
 	// Namespaces are those whose workloads see it; empty: all.

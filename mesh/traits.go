@@ -147,4 +147,8 @@ type Bypassed struct {
 	Why string
 	// Address is its IPv4 cluster IP, if it has one.
 	Address netip.Addr
+	// ExternalName is the host of which a Service of that type is an alias. Ports and ExportTo are then as in [Service].
+	ExternalName Host     `json:",omitempty"`
+	Ports        []Port   `json:",omitempty"`
+	ExportTo     []string `json:",omitempty"`
 }

@@ -12,6 +12,8 @@ const DefaultDetectionTimeout = 200 * time.Millisecond
 type Protocols struct {
 	// NoDetection makes this cluster's proxies treat ports without a declared protocol as TCP.
 	NoDetection bool
+	// RouteByHost makes sidecars follow the Host header or the SNI at addresses without a listener.
+	RouteByHost bool `json:",omitempty"`
 	// Timeout replaces DefaultDetectionTimeout if it is not 0.
 	Timeout time.Duration
 	// PreserveHeaderCase keeps the case of HTTP/1.1 header names, at the price of HTTP/1.1 between sidecars.

@@ -63,7 +63,7 @@ func (kubernetesRegistry) Decode(files []config.File, namespace string) ([]confi
 }
 
 func TestRegistryDecidesWhichServicesApply(t *testing.T) {
-	for _, spec := range []string{"clusterIP: None, ", "type: ExternalName, externalName: example.com, "} {
+	for _, spec := range []string{"clusterIP: None, ", "sessionAffinity: ClientIP, "} {
 		c, s := filled(0)
 		if response, err := s.Apply(t.Context(), servicesRequest(1, spec)); err != nil || response.GetApplied() {
 			t.Errorf("%son etcd: %v, %v; want a rejection", spec, response, err)

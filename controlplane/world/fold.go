@@ -214,6 +214,10 @@ func (f *folding) setObject(u mesh.SetObject) {
 	f.setReports(u.Name, was, is)
 	f.setEntry(old, u.Value)
 	f.setClusterSetIP(old, u.Value)
+	if u.Name.Kind == config.KindService {
+		f.state.Aliases = f.state.Aliases.With(mesh.ServiceName{Namespace: u.Name.Namespace, Name: u.Name.Name}.LocalHost(), u.Value)
+		f.state.GatewayAPI.Aliases = f.state.Aliases
+	}
 	f.setScope(u.Name, was, is)
 	f.setObservers(u.Name, was, is)
 	f.setOriginating(u.Name, is)

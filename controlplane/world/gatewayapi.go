@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 
+	"isthmus.dev/isthmus/controlplane/internal/aliases"
 	"isthmus.dev/isthmus/controlplane/internal/attach"
 	"isthmus.dev/isthmus/internal/pmap"
 	"isthmus.dev/isthmus/mesh"
@@ -19,7 +20,7 @@ func (s *Snapshot) OnKubernetes() bool { return s.Mesh != nil && s.Mesh.Open }
 
 // PortsOf returns the ports of a Service or an import, or why the mesh cannot route to it.
 func (s *Snapshot) PortsOf(host mesh.Host) (ports []mesh.Port, why string) {
-	name, set := mesh.ServiceOf(host)
+	name, set := mesh.ServiceOf(s.Aliases.Resolve(host))
 	imported, service := s.Imports.At(name), s.Services.At(name)
 	switch {
 	case set && imported != nil, service == nil && s.Global.At(name) != nil:
@@ -28,6 +29,10 @@ func (s *Snapshot) PortsOf(host mesh.Host) (ports []mesh.Port, why string) {
 		return nil, fmt.Sprintf("ServiceImport %s does not exist: no cluster exports it to this one", name)
 	case service != nil:
 		return service.Ports, ""
+	case s.Aliases.ByName.At(host) != nil:
+		return nil, fmt.Sprintf("%s is an ExternalName for %s, which no Service or ServiceEntry defines", host, name.LocalHost())
+	case name.Namespace == "":
+		return nil, fmt.Sprintf("no ServiceEntry defines %s", host)
 	case s.Bypassed(name) != nil:
 		return nil, fmt.Sprintf("Service %s is outside the mesh: it %s", name, s.Bypassed(name).Why)
 	}
@@ -133,6 +138,13 @@ func (f *folding) joinGatewayAPI() {
 		for name, r := range now.Routes.All() {
 			changed := func(p rule.Parent) bool { return gateways[p.Gateway] || gateways[now.GatewayOf(p.Gateway)] }
 			if namespaces[name.Namespace] || slices.ContainsFunc(r.Parents, changed) {
+				routes[name] = true
+			}
+		}
+	}
+	for _, alias := range aliases.Changed(old.Aliases, now.Aliases) {
+		if senders, ok := f.senders.Get(alias); ok {
+			for name := range senders.Keys() {
 				routes[name] = true
 			}
 		}

@@ -3,6 +3,7 @@ package world
 import (
 	"net/netip"
 
+	"isthmus.dev/isthmus/controlplane/internal/aliases"
 	"isthmus.dev/isthmus/controlplane/internal/attach"
 	"isthmus.dev/isthmus/controlplane/internal/owners"
 	"isthmus.dev/isthmus/internal/admission"
@@ -17,6 +18,8 @@ import (
 type Snapshot struct {
 	// Services are this cluster's; Service.Export is set where there is an export.
 	Services pmap.Map[mesh.ServiceName, mesh.Service]
+	// Aliases are the ExternalName Services, which are not among Services.
+	Aliases aliases.Table
 	// Workloads are this cluster's instances.
 	Workloads pmap.Map[mesh.WorkloadName, mesh.Workload]
 	// Machines are those of Workloads that a WorkloadEntry of a Kubernetes cluster describes.

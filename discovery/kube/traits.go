@@ -31,6 +31,10 @@ func compiledService(by *config.Compiler, u *unstructured.Unstructured) mesh.Set
 	}
 	value, findings := compile(by, u)
 	out.Findings = passing(findings)
+	if alias, ok := value.(*mesh.Bypassed); ok {
+		out.Value = alias
+		return out
+	}
 	traits := traitsOf(&spec)
 	service, _ := value.(*mesh.Service)
 	if service == nil || !traits.Headless && !address.Is4() {

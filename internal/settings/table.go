@@ -86,6 +86,9 @@ var (
 	LoadHosts = row(Setting{Key: "isthmus.dev/load-hosts", Field: "loadHosts", On: onMesh,
 		Values: []string{"OnDemand", "All"}, Default: "OnDemand",
 		Doc: "Whether a sidecar [loads a host](../operations/load-on-demand.md) at its first use, or has every host."})
+	RouteByHost = row(Setting{Field: "routeByHost", Type: Bool, Default: "false",
+		Doc: "`true` makes sidecars [route by `Host` and SNI](protocols.md#routing-by-host-and-sni) " +
+			"where the destination address belongs to no service."})
 	Lean = row(Setting{Key: "isthmus.dev/lean", Field: "lean", On: onMesh, Type: Bool, Lenient: true, Default: "false",
 		Doc: "`true` makes proxies [lean](metrics.md#lean-proxies): `enableTracing` and `envoyCodeStats` then default to `false`."})
 	EnvoyCodeStats = row(Setting{Key: "isthmus.dev/envoy-code-stats", Field: "envoyCodeStats", On: onMesh,

@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"isthmus.dev/isthmus/config"
+	"isthmus.dev/isthmus/controlplane/internal/aliases"
 	"isthmus.dev/isthmus/internal/pmap"
 	"isthmus.dev/isthmus/mesh"
 	"isthmus.dev/isthmus/rule"
@@ -41,6 +42,8 @@ type State struct {
 	Routes pmap.Map[mesh.ObjectName, rule.Route]
 	// BackendTLS has the BackendTLSPolicies, which package backendtls links.
 	BackendTLS pmap.Map[mesh.ObjectName, rule.BackendTLS]
+	// Aliases are the ExternalName Services.
+	Aliases aliases.Table
 	// Grants are by namespace and name.
 	Grants pmap.Map[string, pmap.Map[string, rule.Grant]]
 	// Classes has the controller of each GatewayClass, and Namespaces the labels of each namespace. Only Kubernetes has them.
@@ -50,7 +53,7 @@ type State struct {
 
 // Same reports whether two states hold the same objects.
 func (s State) Same(o State) bool {
-	return s.Gateways.Same(o.Gateways) && s.Sets.Same(o.Sets) && s.BackendTLS.Same(o.BackendTLS) &&
+	return s.Gateways.Same(o.Gateways) && s.Sets.Same(o.Sets) && s.BackendTLS.Same(o.BackendTLS) && s.Aliases.ByName.Same(o.Aliases.ByName) &&
 		s.Routes.Same(o.Routes) && s.Grants.Same(o.Grants) && s.Classes.Same(o.Classes) && s.Namespaces.Same(o.Namespaces)
 }
 
@@ -90,9 +93,16 @@ func (s State) denied(at rule.Origin, to rule.Reference) rule.Problem {
 		Message: fmt.Sprintf("no ReferenceGrant in namespace %s lets a %s of namespace %s use %s %s", to.Namespace, kind, from.Namespace, to.Kind, to.Name)}
 }
 
-// deniedBackend is denied for a route's backend at a Gateway.
+// deniedBackend is denied for a route's backend at a Gateway. An ExternalName Service must not evade its target's grants.
 func (s State) deniedBackend(t *rule.Target) rule.Problem {
-	service, set, ok := mesh.ParseHost(t.Host)
+	if p := s.deniedHost(t, t.Host); p.Reason != "" {
+		return p
+	}
+	return s.deniedHost(t, s.Aliases.Resolve(t.Host))
+}
+
+func (s State) deniedHost(t *rule.Target, host mesh.Host) rule.Problem {
+	service, set, ok := mesh.ParseHost(host)
 	if !ok {
 		return rule.Problem{}
 	}

@@ -512,6 +512,7 @@
     trustDomain: corp.example
     requireGuards: true
     strictGuards: true
+    routeByHost: true
     luaNamespaces: [shop]
     tcpKeepalive: {time: 10s, interval: 5s, probes: 3}
     defaultConfig: {tracing: {sampling: 5, customTags: {a: {literal: {value: b}}, c: {environment: {name: D, defaultValue: e}}}}}
