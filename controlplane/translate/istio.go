@@ -126,6 +126,13 @@ func (in *inbound) istioChains(p *appPort) []*branch {
 	}
 }
 
+// lateIstio adds the chains for a late ClientHello on a port that serves both HTTP and TCP. Istio's TCP proxy connects only once,
+// so it must be served. Our own clients must connect again, because their HTTP/2 would reach the application undecoded.
+// They require TLS 1.3, so offering only TLS 1.2 fails their handshake before they have sent a request.
+func (in *inbound) lateIstio(p *appPort) *choice {
+	return in.opaqueChains(p, p.name(mesh.TCP)+istioKey+"|tls12", callers{istio: in.istio, onlyTLS12: true})
+}
+
 // istioPolicy admits Istio's workloads, unless their SNI is one that the east-west gateway passes.
 // It cannot require an SNI, because Envoy knows none for a slow client.
 func istioPolicy(domain mesh.TrustDomain) *rbacv3.Policy {

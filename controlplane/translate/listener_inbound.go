@@ -133,8 +133,11 @@ func (in *inbound) serve(p *appPort) {
 	to := cmp.Or(http, tcp)
 	if http != nil && tcp != nil {
 		// The protocol is unknown if the ClientHello is late. The handshake then fails, and the client connects again.
-		closed := in.chain(&listenerv3.FilterChain{Name: closedChain})
-		to = nested(firstOf(closed, when(isHTTP(), http), when(isTLS(), tcp)))
+		late := in.chain(&listenerv3.FilterChain{Name: closedChain})
+		if in.trust.IstioDomain != "" {
+			late = in.withIstio().lateIstio(p)
+		}
+		to = nested(firstOf(late, when(isHTTP(), http), when(isTLS(), tcp)))
 	}
 	if mode, _ := in.guard.Mode(p.number); mode == rule.Permissive {
 		meshed := isSidecar()
@@ -184,6 +187,11 @@ func (v *view) inboundTCPContext(c callers, admitted *matcherv3.StringMatcher) *
 	common, anchors := commonContext(), AnchorSecret
 	if len(c.links) > 0 || c.istio != "" {
 		anchors = LinkedSecret
+	}
+	if c.onlyTLS12 {
+		common.TlsParams = &tlsv3.TlsParameters{
+			TlsMinimumProtocolVersion: tlsv3.TlsParameters_TLSv1_2, TlsMaximumProtocolVersion: tlsv3.TlsParameters_TLSv1_2,
+		}
 	}
 	common.ValidationContextType = combined(anchors, []*tlsv3.SubjectAltNameMatcher{uriMatcher(admitted)})
 	return downstreamContext(common)

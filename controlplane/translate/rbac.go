@@ -30,6 +30,8 @@ type callers struct {
 	links []mesh.Link
 	// istio is the trust domain of Istio's sidecars in this cluster, if they may call.
 	istio mesh.TrustDomain
+	// onlyTLS12 makes the handshakes of our own proxies fail; see [inbound.lateIstio].
+	onlyTLS12 bool
 	// noEdge denies edge proxies, except those among edges, which may be nil.
 	noEdge bool
 	edges  *callers
