@@ -12,6 +12,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	gatewayv1 "sigs.k8s.io/gateway-api/apis/v1"
 
+	"isthmus.dev/isthmus/internal/istiotrust"
 	"isthmus.dev/isthmus/mesh"
 	"isthmus.dev/isthmus/rule"
 )
@@ -59,6 +60,9 @@ func lowerAPIGateway(m *maker, in *gatewayv1.Gateway) *rule.Object {
 	g, spec := &rule.Gateway{Origin: m.origin(), Since: m.item.Created, Class: string(in.Spec.GatewayClassName)}, step{"spec"}
 	if g.Class == "" || len(in.Spec.Listeners) == 0 {
 		m.invalid(spec, "a Gateway needs a gatewayClassName and at least one listener")("set gatewayClassName: %s, and add listeners", mesh.DefaultGatewayClass)
+	}
+	if revision, ok := m.meta.Labels[istiotrust.RevisionLabel]; ok {
+		g.IstioRevision = &revision
 	}
 	g.Listeners = m.apiListeners(in.Spec.Listeners)
 	m.allowedListeners(g, in.Spec.AllowedListeners)

@@ -278,11 +278,11 @@ func (p *envoyPatch) addedHeaders(all []*corev3.HeaderValueOption, toRequest boo
 	return out
 }
 
-func (m *maker) luaNamespaces() []string {
-	names := m.setting(settings.LuaNamespaces).List
+func (m *maker) namespaceList(s *settings.Setting) []string {
+	names := m.setting(s).List
 	for _, name := range names {
 		if !mesh.IsLabel(name) {
-			m.invalid(step{"spec", settings.LuaNamespaces.Field}, "namespace %q is not a DNS-1123 label", name)("list each namespace by its name")
+			m.invalid(step{"spec", s.Field}, "namespace %q is not a DNS-1123 label", name)("list each namespace by its name")
 		}
 	}
 	return names

@@ -87,7 +87,7 @@ func lowerMeshSettings(m *maker, spec *meshconfig.MeshConfig) *rule.Object {
 	out.TrustEdge = m.setting(settings.TrustEdge).Optional()
 	out.StrictGuards = m.setting(settings.StrictGuards).Optional()
 	out.RequireGuards, out.Tracing = m.setting(settings.RequireGuards).Optional(), m.meshTracing(spec.GetDefaultConfig().GetTracing())
-	out.LuaNamespaces = m.luaNamespaces()
+	out.LuaNamespaces, out.GatewayNamespaces = m.namespaceList(settings.LuaNamespaces), m.namespaceList(settings.GatewayNamespaces)
 	out.Protocols.TCPKeepalive = m.meshKeepalive(spec)
 	out.Protocols.RouteByHost = m.setting(settings.RouteByHost).Bool
 	out.Global = m.setting(settings.Global).Bool

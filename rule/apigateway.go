@@ -15,6 +15,8 @@ type Gateway struct {
 	Since     int64
 	Class     string
 	Listeners []Listener
+	// IstioRevision is the label istio.io/rev; nil if there is none.
+	IstioRevision *string `json:",omitempty"`
 	// Rejected is set if no listener may be served.
 	Rejected Problem
 	// Parent is the Gateway of a ListenerSet.

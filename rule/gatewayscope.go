@@ -9,13 +9,17 @@ import (
 )
 
 // Reaches reports whether the Gateway may configure the gateways of a namespace. Anyone who can create a pod can copy a label,
-// so only the gateways of the mesh's and of Istio's usual gateway namespaces serve the Gateways of other namespaces.
+// so only the gateways of the mesh's namespace and of Shared, by default Istio's usual ones, serve the Gateways of other namespaces.
 func (l *Listen) Reaches(namespace string) bool {
 	switch namespace {
-	case l.Object.Namespace, mesh.SystemNamespace, mesh.IstioNamespace, "istio-ingress", "istio-egress":
+	case l.Object.Namespace, mesh.SystemNamespace:
 		return true
+	case mesh.IstioNamespace, "istio-ingress", "istio-egress":
+		if len(l.Shared) == 0 {
+			return true
+		}
 	}
-	return false
+	return slices.Contains(l.Shared, namespace)
 }
 
 // Configures reports whether the Gateway applies to a gateway workload.

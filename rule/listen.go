@@ -17,6 +17,8 @@ type Listen struct {
 	Servers []Server
 	// Dedicated is set if it was linked from a [Gateway]. It has its own proxies instead of Labels.
 	Dedicated bool
+	// Shared is [Mesh.GatewayNamespaces], once the Gateway is linked.
+	Shared []string `json:",omitempty"`
 }
 
 // Server is a port with the hosts that are served there.

@@ -19,6 +19,8 @@ type Mesh struct {
 	Exports ExportDefaults
 	// HostOwners reserves hosts for namespaces.
 	HostOwners hostowners.Table `json:",omitempty"`
+	// GatewayNamespaces have the shared gateways; see [Listen.Reaches].
+	GatewayNamespaces []string `json:",omitempty"`
 	// Istio is the Istio mesh whose workloads count as this cluster's; nil if there is none.
 	Istio *istiotrust.Setting `json:",omitempty"`
 	// Closed says that connections to what no service names are refused; else they pass.

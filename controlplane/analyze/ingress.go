@@ -68,7 +68,8 @@ func (a *analysis) nobodyListens(l *rule.Listen) {
 			return
 		}
 		if namespace := g.proxy.Name.Namespace; !l.Reaches(namespace) && mesh.Selected(l.Labels, g.proxy.Labels) {
-			a.warn(mesh.CodeNobodyListens, place, "move the Gateway to namespace "+namespace+", and name it NAMESPACE/NAME in VirtualServices",
+			a.warn(mesh.CodeNobodyListens, place, "move the Gateway to namespace "+namespace+", and name it NAMESPACE/NAME in VirtualServices; "+
+				"or list that namespace in gatewayNamespaces of MeshSettings",
 				"the selector matches gateways in namespace %s, which serve only the Gateways of that namespace, so the Gateway has no effect", namespace)
 			return
 		}

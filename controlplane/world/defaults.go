@@ -32,13 +32,14 @@ func (f *folding) setMesh(m *rule.Mesh) {
 		f.remergeLost()
 	}
 	sameOwners := slices.Equal(old.Roots(), m.Roots()) && reflect.DeepEqual(old.Owners(), m.Owners())
-	if sameOwners && reflect.DeepEqual(old.Defaults(), m.Defaults()) {
+	sameGateways := slices.Equal(gatewayNamespaces(old), gatewayNamespaces(m))
+	if sameOwners && sameGateways && reflect.DeepEqual(old.Defaults(), m.Defaults()) {
 		return
 	}
 	for _, value := range f.objects.All() {
 		switch v := (*value).(type) {
 		case *rule.Object:
-			if v.DefaultAudience || len(delegatesOf(v)) > 0 {
+			if v.DefaultAudience || len(delegatesOf(v)) > 0 || v.Listen != nil && !sameGateways {
 				f.relink(v)
 			}
 		case []*mesh.Service:

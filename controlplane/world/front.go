@@ -14,6 +14,10 @@ func (f *folding) setFronts(name mesh.ObjectName, was, is *rule.Object) {
 	if is != nil {
 		after = *is
 	}
+	if shared := gatewayNamespaces(f.state.Mesh); after.Listen != nil && len(shared) > 0 {
+		listen := *after.Listen
+		listen.Shared, after.Listen = shared, &listen
+	}
 	if before.Listen != nil || after.Listen != nil {
 		f.front(name, func(front *rule.Front) { front.Listen = after.Listen })
 	}
@@ -27,6 +31,13 @@ func (f *folding) setFronts(name mesh.ObjectName, was, is *rule.Object) {
 			f.lists.routes.set(gateway, name, after.Gated)
 		}
 	}
+}
+
+func gatewayNamespaces(m *rule.Mesh) []string {
+	if m == nil {
+		return nil
+	}
+	return m.GatewayNamespaces
 }
 
 // front changes a copy of what there is of a gateway.

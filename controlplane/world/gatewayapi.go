@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 
+	"isthmus.dev/isthmus/config"
 	"isthmus.dev/isthmus/controlplane/internal/aliases"
 	"isthmus.dev/isthmus/controlplane/internal/attach"
 	"isthmus.dev/isthmus/internal/pmap"
@@ -115,6 +116,7 @@ func (f *folding) setGatewayAPI(name mesh.ObjectName, was, is *rule.Object) {
 // joinGatewayAPI links what has changed into Fronts. A changed route is linked alone. Gateways, grants, classes and namespaces
 // change less often, and make it look at every route.
 func (f *folding) joinGatewayAPI() {
+	f.joinRunning()
 	old, now := f.old.GatewayAPI, f.state.GatewayAPI
 	ownersChanged := f.old.Mesh != f.state.Mesh && now.Sets.Len() > 0
 	if old.Same(now) && !ownersChanged {
@@ -124,6 +126,13 @@ func (f *folding) joinGatewayAPI() {
 	if ownersChanged || !old.Grants.Same(now.Grants) || !old.Classes.Same(now.Classes) || (old.Namespaces.Len() == 0) != (now.Namespaces.Len() == 0) {
 		for name := range now.Gateways.Keys() {
 			gateways[name] = true
+		}
+	}
+	if running := changedKeys(old.Running, now.Running); len(running)+len(namespaces) > 0 {
+		for name, g := range now.Gateways.All() {
+			if (running[name] || namespaces[name.Namespace]) && now.IstioClass(g.Class) {
+				gateways[name] = true
+			}
 		}
 	}
 	if len(gateways)+len(namespaces) > 0 {
@@ -158,6 +167,25 @@ func (f *folding) joinGatewayAPI() {
 					f.lists.routes.set(gateway, name, gated)
 				}
 			}
+		}
+	}
+}
+
+// joinRunning collects the Gateways that gateway pods name, if one of those pods has changed.
+func (f *folding) joinRunning() {
+	if f.old.Gateways.Same(f.state.Gateways) {
+		return
+	}
+	api, named := &f.state.GatewayAPI, map[mesh.ObjectName]bool{}
+	for _, w := range f.state.Gateways.All() {
+		if label := w.Labels[mesh.LabelGatewayName]; label != "" && w.ReadsSecrets() {
+			name := mesh.ObjectName{Kind: config.KindAPIGateway, Namespace: w.Name.Namespace, Name: label}
+			named[name], api.Running = true, with(api.Running, name, &struct{}{})
+		}
+	}
+	for name := range f.old.GatewayAPI.Running.Keys() {
+		if !named[name] {
+			api.Running = api.Running.With(nil, name)
 		}
 	}
 }

@@ -14,6 +14,15 @@ import (
 // Istio's proxies use mTLS only with pods whose Label is Mutual.
 const Label, Mutual = "security.istio.io/tlsMode", "istio"
 
+// A namespace, pod or Gateway whose RevisionLabel is Revision belongs to Isthmus. Istiod takes that for another revision of itself.
+const RevisionLabel, Revision = "istio.io/rev", "isthmus"
+
+// GatewayClass is Istio's built-in class, and GatewayController the controllerName of its classes.
+const GatewayClass, GatewayController = "istio", "istio.io/gateway-controller"
+
+// ClientSuffix follows the service account in the workload name of Istio's clients, of which only the certificate is known.
+const ClientSuffix = ".istio"
+
 // MaxRoots leaves room for a rotation of Istio's root CA.
 const MaxRoots = 4
 

@@ -45,6 +45,10 @@ var (
 	HostOwners = row(Setting{Field: "hostOwners", Type: ListMap, Restricts: true, Default: "none",
 		Doc: "Maps host suffixes to the namespaces that [own them](namespaces.md#host-owners). " +
 			"Other namespaces' objects for such a host apply only to their own clients, and not at shared gateways."})
+	GatewayNamespaces = row(Setting{Field: "gatewayNamespaces", Type: List, Restricts: true,
+		Default: "`istio-system`, `istio-ingress`, `istio-egress`",
+		Doc: "The namespaces whose gateways also serve the Gateways of other namespaces, as those in `isthmus-system` always do. " +
+			"Any user who can create a pod there can serve those hosts."})
 	TrustIstio = row(Setting{Field: "trustIstio", Type: ListMap, Default: "none",
 		Doc: "Maps the trust domain of an Istio mesh in this cluster to its root certificates, in PEM. " +
 			"The sidecars of both meshes then [use mTLS with each other](../from-istio.md#trust-istio)."})

@@ -9,6 +9,7 @@ import (
 
 	"isthmus.dev/isthmus/config"
 	"isthmus.dev/isthmus/controlplane/internal/aliases"
+	"isthmus.dev/isthmus/internal/istiotrust"
 	"isthmus.dev/isthmus/internal/pmap"
 	"isthmus.dev/isthmus/mesh"
 	"isthmus.dev/isthmus/rule"
@@ -35,6 +36,8 @@ const (
 
 // State is the compiled objects and what else linking depends on. It is immutable.
 type State struct {
+	// Running has the Gateways that our gateway pods name.
+	Running pmap.Map[mesh.ObjectName, struct{}]
 	// Gateways has the ListenerSets too.
 	Gateways pmap.Map[mesh.ObjectName, rule.Gateway]
 	// Sets has the linked ListenerSets of each of our Gateways; see [State.LinkSets].
@@ -54,10 +57,10 @@ type State struct {
 // Same reports whether two states hold the same objects.
 func (s State) Same(o State) bool {
 	return s.Gateways.Same(o.Gateways) && s.Sets.Same(o.Sets) && s.BackendTLS.Same(o.BackendTLS) && s.Aliases.ByName.Same(o.Aliases.ByName) &&
-		s.Routes.Same(o.Routes) && s.Grants.Same(o.Grants) && s.Classes.Same(o.Classes) && s.Namespaces.Same(o.Namespaces)
+		s.Routes.Same(o.Routes) && s.Grants.Same(o.Grants) && s.Classes.Same(o.Classes) && s.Namespaces.Same(o.Namespaces) && s.Running.Same(o.Running)
 }
 
-// Own returns a Gateway if its class is ours, a linked ListenerSet if its Gateway is ours, and otherwise nil.
+// Own returns a Gateway if its class or revision is ours, a linked ListenerSet if its Gateway is ours, and otherwise nil.
 func (s State) Own(name mesh.ObjectName) *rule.Gateway {
 	g := s.Gateways.At(name)
 	if g == nil {
@@ -67,6 +70,9 @@ func (s State) Own(name mesh.ObjectName) *rule.Gateway {
 		return s.linked(g)
 	}
 	if controller := s.Classes.At(g.Class); controller == nil && g.Class == mesh.DefaultGatewayClass || controller != nil && *controller == mesh.GatewayController {
+		return g
+	}
+	if s.IstioClass(g.Class) && (s.revisionOf(g) == istiotrust.Revision || s.Running.At(name) != nil) {
 		return g
 	}
 	return nil

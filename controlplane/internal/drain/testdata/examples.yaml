@@ -514,6 +514,7 @@
     strictGuards: true
     routeByHost: true
     luaNamespaces: [shop]
+    gatewayNamespaces: [istio-system, edge]
     tcpKeepalive: {time: 10s, interval: 5s, probes: 3}
     defaultConfig: {tracing: {sampling: 5, customTags: {a: {literal: {value: b}}, c: {environment: {name: D, defaultValue: e}}}}}
 - about: the mesh's order of localities

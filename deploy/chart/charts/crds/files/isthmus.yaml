@@ -658,6 +658,12 @@ spec:
                       nullable: true
                       x-kubernetes-preserve-unknown-fields: true
                       type: string
+              gatewayNamespaces:
+                nullable: true
+                x-kubernetes-preserve-unknown-fields: true
+                type: array
+                items:
+                  type: string
               luaNamespaces:
                 description: "The namespaces whose EnvoyFilters may have Lua, which can read the keys of the proxies that run it. Default: none."
                 nullable: true
