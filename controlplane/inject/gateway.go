@@ -11,6 +11,7 @@ import (
 	"k8s.io/apimachinery/pkg/util/intstr"
 
 	"isthmus.dev/isthmus/internal/hint"
+	"isthmus.dev/isthmus/internal/istiotrust"
 	"isthmus.dev/isthmus/mesh"
 )
 
@@ -25,11 +26,15 @@ const (
 
 // supportedAtGateways lists the Istio annotations that the injector applies to a gateway.
 var supportedAtGateways = []string{
+	istiotrust.RevisionLabel,
 	istioInject, templatesAnnotation, proxyConfig, logLevel, agentLogLevel, proxyCPU, proxyCPULimit, proxyMemory, proxyMemoryLimit,
 }
 
-// WantsGateway reports whether a pod asks for Istio's gateway template.
+// WantsGateway reports whether a pod asks for Istio's gateway template, or is a gateway of Istio's with our label.
 func WantsGateway(p *corev1.Pod) bool {
+	if replacesRouter(p) {
+		return true
+	}
 	return slices.ContainsFunc(strings.Split(p.Annotations[templatesAnnotation], ","), func(name string) bool { return strings.TrimSpace(name) == gatewayTemplate })
 }
 
@@ -48,23 +53,25 @@ func (c Config) decideGateway(r Request) (Decision, error) {
 	}
 	redirectable := *pod
 	redirectable.Spec.HostNetwork = false
-	if why := c.unsuited(&redirectable, r.Namespace.Name); why != "" {
+	if why := c.unsuited(&redirectable, r.Namespace); why != "" {
 		return Decision{Skipped: why}, nil
 	}
 	if at < 0 {
 		return Decision{}, hint.Wrapf(errors.New("the pod asks for the gateway template but has no container "+istioProxy),
 			"add a container with name: %s and image: %s", istioProxy, autoImage)
 	}
-	if pod.Spec.Containers[at].Image != autoImage {
+	p := &patch{pod: pod}
+	if replacesRouter(pod) {
+		p.stripRouter(at)
+	} else if pod.Spec.Containers[at].Image != autoImage {
 		return Decision{Skipped: "container " + istioProxy + " has an image other than " + autoImage + ", so it is Istio's gateway"}, nil
 	}
-	p := &patch{pod: pod}
 	p.warnOfAnnotations(supportedAtGateways)
 	if err := p.fillGateway(c, r.Namespace, at); err != nil {
 		return Decision{}, err
 	}
 	p.allowLowPorts()
-	p.prepend("/spec/volumes", len(pod.Spec.Volumes) == 0, volumes(false)...)
+	p.prepend("/spec/volumes", len(p.pod.Spec.Volumes) == 0, volumes(false)...)
 	p.addPullSecrets(c)
 	return Decision{Patch: p.operations, Warnings: p.warnings}, nil
 }

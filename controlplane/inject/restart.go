@@ -35,7 +35,7 @@ func (c Config) Missing(selected []corev1.Pod) Missing {
 		}
 		name, why := p.Namespace+"/"+p.Name, p.Annotations[annotationSkipped]
 		if why == "" || why == SkippedAlone {
-			why = c.unsuited(p, p.Namespace)
+			why = c.unsuited(p, Namespace{Name: p.Namespace})
 		}
 		if why != "" {
 			out.Skipped = append(out.Skipped, name+" ("+why+")")

@@ -1,11 +1,13 @@
 package inject
 
 import (
+	"cmp"
 	"slices"
 	"strings"
 
 	corev1 "k8s.io/api/core/v1"
 
+	"isthmus.dev/isthmus/internal/istiotrust"
 	"isthmus.dev/isthmus/mesh"
 )
 
@@ -25,33 +27,40 @@ func Skips(p *corev1.Pod, namespace string) string {
 }
 
 func (c Config) skips(p *corev1.Pod, namespace Namespace) string {
-	if why := c.unsuited(p, namespace.Name); why != "" {
+	if why := c.unsuited(p, namespace); why != "" {
 		return why
 	}
 	return otherMesh(p, namespace.Labels)
 }
 
 // unsuited returns the reason for skipping that every replacement of the pod will have too.
-func (c Config) unsuited(p *corev1.Pod, namespace string) string {
-	if namespace == mesh.SystemNamespace || namespace == "kube-system" {
-		return "pods in namespace " + namespace + " get no sidecar"
+func (c Config) unsuited(p *corev1.Pod, namespace Namespace) string {
+	if namespace.Name == mesh.SystemNamespace || namespace.Name == "kube-system" {
+		return "pods in namespace " + namespace.Name + " get no sidecar"
 	}
 	for _, all := range []map[string]string{p.Labels, p.Annotations} {
 		if v := all[LabelInject]; v == "disabled" || v == "false" {
 			return "the pod has " + LabelInject + ": " + v
 		}
-		// Istio's opt-out also applies to us only where we stand in for Istio, and the pod does not ask for us by name.
-		if all[istioInject] == "false" && !c.IgnoreIstioLabels && p.Labels[LabelInject] != "enabled" {
-			return "the pod has " + istioInject + ": false"
-		}
 	}
 	switch {
+	case cmp.Or(p.Labels[istioInject], p.Annotations[istioInject]) == "false" && c.standsInForIstio(p, namespace):
+		return "the pod has " + istioInject + ": false"
 	case p.Spec.HostNetwork:
 		return "the pod uses hostNetwork, so its traffic cannot be redirected"
 	case runsOnWindows(&p.Spec):
 		return "the pod runs on Windows, and the sidecar needs Linux"
 	}
 	return ""
+}
+
+// standsInForIstio reports whether Istio's opt-out applies to us. Where our own label selects a pod, it only keeps Istio away.
+func (c Config) standsInForIstio(p *corev1.Pod, namespace Namespace) bool {
+	if p.Labels[LabelInject] == "enabled" {
+		return false
+	}
+	revision := cmp.Or(namespace.Labels[istiotrust.RevisionLabel], p.Labels[istiotrust.RevisionLabel])
+	return !c.IgnoreIstioLabels || revision == istiotrust.Revision && namespace.Labels[LabelInject] != "enabled"
 }
 
 func runsOnWindows(spec *corev1.PodSpec) bool {

@@ -21,6 +21,7 @@ import (
 	"isthmus.dev/isthmus/api/rpc/adminrpc"
 	"isthmus.dev/isthmus/internal/health"
 	"isthmus.dev/isthmus/internal/hint"
+	"isthmus.dev/isthmus/internal/istiotrust"
 	"isthmus.dev/isthmus/mesh"
 )
 
@@ -143,6 +144,9 @@ func byIstio(config *admissionregistrationv1.MutatingWebhookConfiguration) bool 
 	for _, s := range asked {
 		all, _ := s.namespace.Requirements()
 		for _, r := range all {
+			if r.Values().Len() == 1 && r.Values().Has(istiotrust.Revision) {
+				continue
+			}
 			if (r.Key() == "istio-injection" || r.Key() == "istio.io/rev") && !r.Matches(labels.Set{}) {
 				return true
 			}
@@ -173,7 +177,7 @@ func (c *Client) lookInjectors(ctx context.Context, all []*unstructured.Unstruct
 	}
 	if len(others) > 0 {
 		out.Status, out.Message = health.Fail, "another injector already uses the labels istio-injection and istio.io/rev: MutatingWebhookConfiguration "+strings.Join(others, ", ")
-		out.Hint = "install with --set injection.istioLabel=false, and label namespaces with isthmus.dev/inject=enabled"
+		out.Hint = "install with --set injection.istioLabel=false, and move each namespace with the label istio.io/rev=isthmus"
 	}
 	return out, nil
 }

@@ -182,7 +182,7 @@ var Rules = []Rule{
 		Name:      "Kubernetes types stop at the edge",
 		Reason:    "inside, a route is a mesh.Route whoever wrote it; one more API then touches one package",
 		Subjects:  []string{"..."},
-		Except:    []string{"config/...", "controlplane/status/...", "controlplane/inject/...", "controlplane/internal/kubernetes/...", "discovery/kube/...", "cmd/isthmus/internal/kubelist"},
+		Except:    []string{"config/...", "controlplane/status/...", "controlplane/inject/...", "controlplane/internal/kubernetes/...", "discovery/kube/...", "cmd/isthmus/internal/kubelist", "internal/istiopod"},
 		Reach:     Direct,
 		Forbidden: func(_, path string) bool { return matchesAny(path, kubernetesTypes) },
 	},

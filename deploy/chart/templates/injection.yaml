@@ -20,7 +20,7 @@
     matchExpressions:
     - {key: isthmus.dev/inject, operator: NotIn, values: [disabled, "false"]}
     {{- /* Istio's opt-out applies unless it is meant for an Istio in this cluster, or the pod has our label. */}}
-    {{- if and .root.Values.injection.istioLabel (ne .name "pod") }}
+    {{- if and (or .root.Values.injection.istioLabel .revision) (ne .name "pod") }}
     - {key: sidecar.istio.io/inject, operator: NotIn, values: ["false"]}
     {{- end }}
     {{- if ne .name "pod" }}
@@ -45,12 +45,17 @@ metadata:
 webhooks:
 {{- include "isthmus.webhook" (dict "root" . "name" "namespace" "namespace" (list $ours) "pod" "") }}
 {{- include "isthmus.webhook" (dict "root" . "name" "pod" "namespace" (list) "pod" $ours) }}
-{{- if .Values.injection.istioLabel }}
 {{- /* https://istio.io/latest/docs/setup/additional-setup/sidecar-injection/#controlling-the-injection-policy */}}
 {{- $undecided := list $silent "{key: istio-injection, operator: DoesNotExist}" }}
+{{- if .Values.injection.istioLabel }}
 {{- $revision := "{key: istio.io/rev, operator: Exists}" }}
 {{- include "isthmus.webhook" (dict "root" . "name" "istio" "namespace" (list $silent "{key: istio-injection, operator: In, values: [enabled]}") "pod" "") }}
 {{- include "isthmus.webhook" (dict "root" . "name" "istio-rev" "namespace" (append $undecided $revision) "pod" "") }}
 {{- include "isthmus.webhook" (dict "root" . "name" "istio-pod" "namespace" $undecided "pod" `{key: sidecar.istio.io/inject, operator: In, values: ["true"]}`) }}
 {{- include "isthmus.webhook" (dict "root" . "name" "istio-pod-rev" "namespace" $undecided "pod" $revision) }}
+{{- else }}
+{{- /* The selectors of an Istio revision named isthmus. Those of Istio's own revisions match none of these pods. */}}
+{{- $revision := "{key: istio.io/rev, operator: In, values: [isthmus]}" }}
+{{- include "isthmus.webhook" (dict "root" . "name" "istio-rev" "revision" true "namespace" (append $undecided $revision) "pod" "") }}
+{{- include "isthmus.webhook" (dict "root" . "name" "istio-pod-rev" "revision" true "namespace" (append $undecided "{key: istio.io/rev, operator: DoesNotExist}") "pod" $revision) }}
 {{- end }}

@@ -44,5 +44,7 @@ webhooks:
 {{- $elsewhere := printf "{key: kubernetes.io/metadata.name, operator: NotIn, values: [%s]}" .Release.Namespace }}
 {{- include "isthmus.validation" (dict "root" . "name" "istio" "path" $path "namespace" (list $elsewhere "{key: isthmus.dev/inject, operator: In, values: [enabled]}")) }}
 {{- include "isthmus.validation" (dict "root" . "name" "istio-root" "path" $path "namespace" (list $system)) }}
-{{- include "isthmus.validation" (dict "root" . "name" "istio-shared" "path" "/validate/warn" "namespace" (list $elsewhere "{key: isthmus.dev/inject, operator: NotIn, values: [enabled]}")) }}
+{{- $others := list $elsewhere "{key: isthmus.dev/inject, operator: NotIn, values: [enabled]}" }}
+{{- include "isthmus.validation" (dict "root" . "name" "istio-rev" "path" $path "namespace" (append $others "{key: istio.io/rev, operator: In, values: [isthmus]}")) }}
+{{- include "isthmus.validation" (dict "root" . "name" "istio-shared" "path" "/validate/warn" "namespace" (append $others "{key: istio.io/rev, operator: NotIn, values: [isthmus]}")) }}
 {{- end }}
