@@ -35,6 +35,7 @@ func checkKubernetes(ctx context.Context, g *cli.Globals, open client.Opener, se
 		defer cancel()
 		checks = append(checks, compareIstio(comparing, g, platform, founding{}).checks()...)
 		checks = append(checks, checkExposure(comparing, platform)...)
+		checks = append(checks, checkInjectors(comparing, platform)...)
 	}
 	if serving {
 		trying, cancel := context.WithTimeout(ctx, g.Timeout)

@@ -68,6 +68,7 @@ func uninstall(ctx context.Context, g *cli.Globals, open client.Opener, purge, y
 	}
 	doc := uninstalledDoc{Deleted: []string{}, Purged: purge, Sidecars: announceSidecars(ctx, g, platform)}
 	doc.Machines = announceMachines(ctx, g, platform)
+	announceUninjected(ctx, g, platform)
 	if question := confirmation(purge, len(doc.Sidecars.Pods)+len(doc.Machines) > 0, output.IsTerminal(g.In)); question != "" && !yes {
 		if err := g.Confirm(ctx, question); err != nil {
 			return err
