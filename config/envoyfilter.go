@@ -19,7 +19,8 @@ const (
 	envoyFilterTest = "translate TestEnvoyFilterAtGateway"
 	maxPatches      = 256
 
-	managerName = "envoy.filters.network.http_connection_manager"
+	managerName  = "envoy.filters.network.http_connection_manager"
+	tcpProxyName = "envoy.filters.network.tcp_proxy"
 )
 
 var envoyFilterFields = fieldTable([]field{
@@ -39,8 +40,9 @@ var envoyFilterFields = fieldTable([]field{
 	{path: "patch.filterClass", test: "config TestEnvoyFilterCompiles",
 		note: "With ADD, AUTHN puts the filter after JWT verification. Otherwise an added filter comes after the policies."},
 	{path: "patch.value.*", note: "See the tables above.", test: envoyFilterTest},
-	{path: "match.context", values: []string{"ANY", "GATEWAY", "SIDECAR_INBOUND"}, standard: "ANY", test: envoyFilterTest,
-		note: "ANY means ingress and egress gateways, and inbound sidecars. No patch applies to a sidecar's outbound traffic."},
+	{path: "match.context", values: []string{"ANY", "GATEWAY", "SIDECAR_INBOUND", "SIDECAR_OUTBOUND"}, standard: "ANY", test: envoyFilterTest,
+		note: "ANY means ingress and egress gateways, and inbound sidecars. " +
+			"SIDECAR_OUTBOUND accepts only the patches for header case, and for no TCP idle timeout."},
 	{path: "match.proxy", refused: "the proxies have no Istio version or metadata",
 		instead: "remove the field, and the patches for other versions"},
 	{path: "match.cluster.*", note: "Ignored: the only supported patch of a cluster needs a mesh-wide setting.",
@@ -51,7 +53,8 @@ var envoyFilterFields = fieldTable([]field{
 	{path: "listenerFilter", note: "Ignored: the PROXY header is always read first.", test: "config TestEnvoyFilterCompiles"},
 	{path: "filterChain.destinationPort", note: "Like `portNumber`.", test: "config TestEnvoyFilterCompiles"},
 	{path: "filterChain.sni", note: "A host of a gateway's TLS server.", test: "internal/envoyfilter TestPatchesMatchPlaces"},
-	{path: "filterChain.filter.name", values: []string{managerName, "envoy.http_connection_manager"}, test: envoyFilterTest},
+	{path: "filterChain.filter.name", values: []string{managerName, "envoy.http_connection_manager", tcpProxyName},
+		test: envoyFilterTest},
 	{path: "filterChain.filter.subFilter.name", note: "The [anchor](#order-of-filters).",
 		test: "internal/envoyfilter TestFiltersKeepIstiosOrder"},
 }), beneath([]string{"spec.configPatches.match.routeConfiguration"}, []field{
@@ -121,6 +124,9 @@ func (p *envoyPatch) id() envoyfilter.Patch {
 }
 
 func (p *envoyPatch) compile() {
+	if p.alreadyInEffect() {
+		return
+	}
 	p.readMatch()
 	applyTo, operation := p.in.ApplyTo, p.in.GetPatch().GetOperation()
 	inserts := applyTo == istio.EnvoyFilter_HTTP_FILTER || applyTo == istio.EnvoyFilter_LISTENER_FILTER

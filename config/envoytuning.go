@@ -136,17 +136,9 @@ func (p *envoyPatch) filterChain(t *envoyfilter.Tuning) {
 }
 
 func (p *envoyPatch) connectionManager(t *envoyfilter.Tuning) {
-	in, config := &listenerv3.Filter{}, &hcmv3.HttpConnectionManager{}
-	if !p.decodeEnvoy(p.node, in, p.value) {
-		return
-	}
-	p.only(in, p.value, "name", "typed_config")
-	name, fields, at := p.unpack(in.GetTypedConfig(), p.value.at("typed_config"))
-	if !strings.HasSuffix(name, ".HttpConnectionManager") { // Istio also takes the name from version 2 of the API
-		p.outsideSubset(at, "the type %.200q", name)
-		return
-	}
-	if !p.decodeEnvoy(fields, config, at) {
+	config := &hcmv3.HttpConnectionManager{}
+	at, ok := p.networkFilter(config)
+	if !ok {
 		return
 	}
 	set := p.only(config, at, slices.Concat(managerFields, gatewayManagerFields)...)

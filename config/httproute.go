@@ -30,7 +30,20 @@ var headerMatchFields = []field{
 	{path: "value", producer: allow, test: routeTest},
 }
 
+var sessionField = field{
+	path: "spec.rules.sessionPersistence.*", producer: allow, test: "config TestHarmlessFieldsAreAccepted",
+	note: "Ignored with a warning. Istio ignores it too.",
+}
+
+func (m *maker) ignoreSession(s *gatewayv1.SessionPersistence, at step) {
+	if s != nil {
+		m.warning(mesh.CodeNoEffect, at.at("sessionPersistence"), "sessionPersistence is ignored, as in Istio")(
+			"for session affinity, use loadBalancer.consistentHash in a DestinationRule")
+	}
+}
+
 var httpRouteFields = fieldTable(routeFields, []field{
+	sessionField,
 	{path: "spec.rules.matches.path.type", values: []string{matchExact, "PathPrefix", matchRegex}, standard: "PathPrefix", producer: allow, note: "Regular expressions are tried after exact paths and before prefixes.", test: routeTest},
 	{path: "spec.rules.matches.path.value", standard: "/", producer: allow, test: routeTest},
 	{path: "spec.rules.matches.method", values: corsMethods[1:], producer: allow, test: routeTest},
@@ -39,6 +52,7 @@ var httpRouteFields = fieldTable(routeFields, []field{
 }, beneath([]string{"spec.rules.matches.headers", "spec.rules.matches.queryParams"}, headerMatchFields), filterFields(true))
 
 var grpcRouteFields = fieldTable(routeFields, []field{
+	sessionField,
 	{path: "spec.rules.matches.method.type", values: []string{matchExact, matchRegex}, standard: matchExact, producer: allow, test: routeTest},
 	{path: "spec.rules.matches.method.service", standard: "any", producer: allow, test: routeTest},
 	{path: "spec.rules.matches.method.method", standard: "any", producer: allow, test: routeTest},
@@ -79,6 +93,7 @@ func lowerHTTPRoute(m *maker, in *gatewayv1.HTTPRoute) *rule.Object {
 		if len(r.matches) == 0 {
 			r.matches = []apiMatch{m.httpRouteMatch(gatewayv1.HTTPRouteMatch{}, r.at)}
 		}
+		m.ignoreSession(written.SessionPersistence, r.at)
 		ok = m.appendRule(out, r)
 	}
 	return m.inMesh(out)
@@ -98,6 +113,7 @@ func lowerGRPCRoute(m *maker, in *gatewayv1.GRPCRoute) *rule.Object {
 		if len(r.matches) == 0 {
 			r.matches = []apiMatch{m.grpcRouteMatch(gatewayv1.GRPCRouteMatch{}, r.at)}
 		}
+		m.ignoreSession(written.SessionPersistence, r.at)
 		ok = m.appendRule(out, r)
 	}
 	return m.inMesh(out)

@@ -42,8 +42,8 @@ var telemetryFields = fieldTable(targetFields, []field{
 	{path: "spec.metrics.overrides.match.metric", standard: "ALL_METRICS", note: "Isthmus has no request size, response size or gRPC message metrics.", test: "config testdata/telemetry.txtar"},
 	{path: "spec.metrics.overrides.match.mode", standard: "CLIENT_AND_SERVER", test: "rule TestCounts"},
 	{path: "spec.metrics.overrides.disabled", note: "A disabled metric is also missing from `isthmus stat`.", test: "proxy/metrics TestOverrides"},
-	{path: "spec.metrics.overrides.tagOverrides.operation", values: []string{"REMOVE"}, standard: "UPSERT", test: "proxy/metrics TestOverrides"},
-	{path: "spec.metrics.overrides.tagOverrides.value", refused: countsByTags, instead: "add the value to the access log (accessLogFormat in MeshSettings)"},
+	{path: "spec.metrics.overrides.tagOverrides.operation", standard: "UPSERT", note: "REMOVE drops the label. UPSERT is ignored with a warning.", test: "proxy/metrics TestOverrides"},
+	{path: "spec.metrics.overrides.tagOverrides.value", note: "Ignored: " + countsByTags + ".", test: "config testdata/telemetry.txtar"},
 	{path: "spec.metrics.overrides.match.customMetric", refused: countsByTags, instead: "use one of Istio's standard metrics"},
 	{path: "spec.metrics.reportingInterval", refused: "the bytes of an open connection are counted at a fixed interval", instead: "remove it"},
 
@@ -185,7 +185,8 @@ func (m *maker) uncounted(o *telemetry.MetricsOverrides, at ...any) (out rule.Co
 	for _, name := range slices.Sorted(maps.Keys(o.GetTagOverrides())) {
 		tag := below("tagOverrides", name)
 		if o.TagOverrides[name].GetOperation() != telemetry.MetricsOverrides_TagOverride_REMOVE {
-			m.refuse(tag, "operation UPSERT, the default, is not supported: %s", countsByTags)("set operation: REMOVE to drop the label")
+			m.warning(mesh.CodeNoEffect, tag, "the label %q is not added or changed: %s", name, countsByTags)(
+				"add the value to the access log (accessLogFormat in MeshSettings), and update the queries that use the label")
 			continue
 		}
 		if !slices.ContainsFunc(labels, func(l traffic.Label) bool { return l.Name == name }) {
