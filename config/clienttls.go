@@ -16,12 +16,12 @@ var clientTLSFields = []field{
 	{path: "tls.mode", values: []string{"DISABLE", "SIMPLE", "MUTUAL", "ISTIO_MUTUAL"}, standard: "ISTIO_MUTUAL between sidecars", producer: allow,
 		note: "DISABLE sends plaintext, and SIMPLE and MUTUAL originate TLS to the application. For a mesh service they replace mTLS, so its pods must have no sidecar or accept plaintext on that port. " +
 			"With an explicit ISTIO_MUTUAL, servers without a sidecar [get no traffic](../security.md#strict-guards). " +
-			"An `http` route can lead to a port named `https` if the client originates TLS. Traffic to a `clusterset.local` name always uses mTLS.", test: "config TestClientTLS"},
-	{path: "tls.credentialName", producer: leave, note: "A secret in the selected workloads' namespace, for example one created with `isthmus secret create tls NAME -n NAMESPACE`. It holds " +
-		"the client certificate for MUTUAL and, with `--ca`, the CAs that verify the server. Requires `workloadSelector`: " +
-		"only the selected workloads receive the key. On Kubernetes, those must be gateways; sidecars use certificate files. While the secret is missing, those workloads cannot reach the host.", test: "translate/build TestSelected"},
+			"An `http` route can lead to a port named `https` if the mode is not DISABLE. Traffic to a `clusterset.local` name always uses mTLS.", test: "config TestClientTLS"},
+	{path: "tls.credentialName", producer: leave, note: "A secret in the namespace of the client's proxy, for example one created with `isthmus secret create tls NAME -n NAMESPACE`. It holds " +
+		"the client certificate for MUTUAL and, with `--ca`, the CAs that verify the server. " +
+		"Without `workloadSelector`, only [gateways](../tasks/gateways.md#who-uses-a-credential) use it. On Kubernetes, a sidecar's service account must be allowed to read the Secret. While the secret is missing, those proxies cannot reach the host.", test: "translate/build TestSelected"},
 	{path: "tls.sni", standard: "the host", producer: leave, test: "config TestClientTLS"},
-	{path: "tls.subjectAltNames", standard: "`subjectAltNames` of the ServiceEntry, else the SNI", producer: leave, note: "DNS names, IP addresses or URIs. The server certificate must contain one of them.", test: "config TestClientTLS"},
+	{path: "tls.subjectAltNames", standard: "`subjectAltNames` of the ServiceEntry, else the SNI", producer: leave, note: "DNS names, IP addresses or URIs. The server certificate must contain one of them. With ISTIO_MUTUAL and `strictGuards`, they narrow the identities that a Service's pods may have.", test: "config TestClientTLS"},
 	{path: "tls.insecureSkipVerify", standard: "false", producer: leave, note: "If false, the server certificate is verified with the CAs in `caCertificates` or in the `credentialName` secret. Without such CAs, the client's proxy uses its system CAs.", test: "config TestClientTLS"},
 	{path: "tls.caCertificates", standard: "the system CAs", producer: leave, note: "A PEM file in the client's proxy with the CAs that verify the server. It must be below one of " + certificateDirectories + ". " +
 		"`system` and the usual paths of the system bundle, such as `/etc/ssl/certs/ca-certificates.crt`, mean the system CAs. " +
@@ -59,12 +59,14 @@ func (m *maker) clientTLS(t *istio.ClientTLSSettings, at []any) *rule.ClientTLS 
 		}
 		return &rule.ClientTLS{Origin: out.Origin, Mode: out.Mode}
 	}
-	if !out.Encrypts() && detailed {
-		say := m.warning // DISABLE is also the mode of settings that omit it
-		if out.Mode == rule.SidecarTLS {
-			say = m.info // proxies choose the SNI, and verify the identities of the service's pods
+	if out.Mode == rule.SidecarTLS {
+		if t.Sni != "" || out.Unverified || t.CredentialName != "" || hasFiles(t) {
+			m.info(mesh.CodeNoEffect, steps("mode"), "sni, insecureSkipVerify, credentialName and certificate files have no effect with mode %s", t.Mode)("to originate TLS, set mode: SIMPLE or MUTUAL")
 		}
-		say(mesh.CodeNoEffect, steps("mode"), "sni, subjectAltNames, insecureSkipVerify, credentialName and certificate files have no effect with mode %s", t.Mode)("to originate TLS, set mode: SIMPLE or MUTUAL")
+		return &rule.ClientTLS{Origin: out.Origin, Mode: out.Mode, Names: out.Names}
+	}
+	if !out.Encrypts() && detailed { // DISABLE is also the mode of settings that omit it
+		m.warning(mesh.CodeNoEffect, steps("mode"), "sni, subjectAltNames, insecureSkipVerify, credentialName and certificate files have no effect with mode %s", t.Mode)("to originate TLS, set mode: SIMPLE or MUTUAL")
 		return &rule.ClientTLS{Origin: out.Origin, Mode: out.Mode}
 	}
 	if t.Sni != "" && !isHostName(t.Sni) && !mesh.IsLabel(t.Sni) {
@@ -88,25 +90,5 @@ func (m *maker) serverNames(names []string, at ...any) {
 		if scheme, rest, uri := strings.Cut(name, "://"); err != nil && !isHostName(name) && !(uri && mesh.IsLabel(scheme) && rest != "" && printable(name) && len(name) <= 2048) {
 			m.invalid(append(slices.Clone(at), i), "%q is not a DNS name, IP address or URI", name)
 		}
-	}
-}
-
-// forOutside checks that a DestinationRule with a credential selects the workloads that receive it.
-func (m *maker) forOutside(spec *istio.DestinationRule) {
-	check := func(t *istio.ClientTLSSettings, at ...any) {
-		originates := t.GetMode() == istio.ClientTLSSettings_SIMPLE || t.GetMode() == istio.ClientTLSSettings_MUTUAL
-		if originates && t.CredentialName != "" && len(spec.GetWorkloadSelector().GetMatchLabels()) == 0 {
-			m.invalid(append(slices.Clone(at), "tls", "credentialName"), "credentialName requires a workloadSelector, so that only selected workloads receive the private key")("add a workloadSelector with the labels of those workloads")
-		}
-	}
-	policy := func(p *istio.TrafficPolicy, at ...any) {
-		check(p.GetTls(), at...)
-		for i, port := range p.GetPortLevelSettings() {
-			check(port.GetTls(), append(slices.Clone(at), "portLevelSettings", i)...)
-		}
-	}
-	policy(spec.TrafficPolicy, "spec", "trafficPolicy")
-	for i, s := range spec.Subsets {
-		policy(s.GetTrafficPolicy(), "spec", "subsets", i, "trafficPolicy")
 	}
 }

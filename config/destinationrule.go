@@ -61,7 +61,6 @@ func lowerDestinationRule(m *maker, spec *istio.DestinationRule) *rule.Object {
 	p := &rule.Policy{Origin: m.origin(), Since: m.item.Created, Source: m.whole}
 	p.FailureDetection = resilience.Profile(m.setting(settings.FailureDetection).Text)
 	p.Host, _ = m.ruleHost(spec.Host, "spec", "host")
-	m.forOutside(spec)
 	p.Selector = m.callers(spec)
 	p.Audience = m.seenBy(spec.ExportTo, "spec", "exportTo")
 	everyone := spec.WorkloadSelector != nil && p.Selector == nil

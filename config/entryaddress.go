@@ -63,3 +63,19 @@ func (m *maker) routableRange(spec *istio.ServiceEntry, text string, at []any) {
 			"to redirect all clients, move the ServiceEntry to the root namespace; otherwise set exportTo: [\".\"]")
 	}
 }
+
+const (
+	podLoopback = "127.0.0.1"
+	// lastOffsetPort includes the largest port offset of a machine's sidecar.
+	lastOffsetPort = lastProxyPort + 1300
+)
+
+// loopbackPorts rejects an endpoint on loopback that would lead to the proxy itself.
+func (m *maker) loopbackPorts(e *istio.WorkloadEntry, ports []mesh.Port, at []any) {
+	for _, p := range ports {
+		if target, _ := (&mesh.Endpoint{Ports: e.Ports}).Target(p); target >= firstProxyPort && target <= lastOffsetPort {
+			m.invalid(at, "port %d of %s is reserved for the proxy", target, podLoopback)(
+				"use a port outside %d..%d", firstProxyPort, lastOffsetPort)
+		}
+	}
+}

@@ -27,7 +27,7 @@ const (
 var gatewayFields = fieldTable([]field{
 	{path: "spec.selector", standard: "all", note: "Selects gateway workloads by label. A gateway in a team's namespace serves only that namespace's Gateways; see [namespaces](namespaces.md#gateways-in-other-namespaces). In `isthmus-system`, `istio: ingressgateway` and `istio: ingress` select the same gateways, as do `istio: egressgateway` and `istio: egress`.", test: "translate testdata/ingress.txtar"},
 	{path: "spec.servers.name", note: "Informational.", test: "config TestGateway"},
-	{path: "spec.servers.port.number", note: "On Kubernetes, a port of the gateway's Service; the gateway listens on its `targetPort`. Otherwise the port that the gateway listens on. A port serves either plaintext or TLS.", test: "translate testdata/ingress.txtar"},
+	{path: "spec.servers.port.number", note: "On Kubernetes, a port of the gateway's Service; the gateway listens on its `targetPort`. Otherwise the port that the gateway listens on. A port serves either plaintext or TLS. An HTTPS server with ISTIO_MUTUAL can share it with other TLS servers.", test: "translate testdata/ingress.txtar"},
 	{path: "spec.servers.port.name", note: "Identifies a TLS server. Renaming it closes the server's connections.", test: "config TestGateway"},
 	{path: "spec.servers.port.protocol", note: "Routed per request: HTTP, HTTP2, GRPC, GRPC-WEB (all plaintext) and HTTPS. HTTPS also serves HTTP/3 if a Service exposes the port over UDP. GRPC-WEB translates gRPC-Web requests to gRPC. Routed per connection: TCP, MONGO, MYSQL, REDIS and TLS.", test: "config TestGateway"},
 	{path: "spec.servers.port.targetPort", refused: "Istio ignores it too; the gateway listens on port.number", instead: "set only port.number"},
@@ -138,7 +138,8 @@ func (m *maker) bound(bind string, at []any) string {
 func (m *maker) encrypted(s *istio.Server, out *rule.Server, at func(...any) []any) {
 	tls := s.GetTls()
 	if out.Redirect {
-		m.invalid(at("tls", "httpsRedirect"), "httpsRedirect is set on port %d, whose protocol is %s", out.Port, strings.ToUpper(s.GetPort().GetProtocol()))("set httpsRedirect on a server whose protocol is HTTP")
+		out.Redirect = false
+		m.info(mesh.CodeNoEffect, at("tls", "httpsRedirect"), "httpsRedirect has no effect on port %d, whose protocol is %s", out.Port, strings.ToUpper(s.GetPort().GetProtocol()))("set httpsRedirect on a server whose protocol is HTTP")
 	}
 	switch tls.GetMode() {
 	case istio.ServerTLSSettings_AUTO_PASSTHROUGH:

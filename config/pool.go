@@ -57,7 +57,7 @@ var poolFields = []field{
 	{path: "connectionPool.http.http2KeepAlive.timeout", standard: "none", ours: "8s", producer: leave, note: "The default is 0.8 s with the Fast profile. A value below 0.8 s is raised to 0.8 s.", test: "config TestPolicyValues"},
 	{path: "connectionPool.http.h2UpgradePolicy", values: []string{"DEFAULT", "DO_NOT_UPGRADE", "UPGRADE"}, standard: "DEFAULT", producer: allow, note: "UPGRADE selects HTTP/2 for external services. DO_NOT_UPGRADE gives each [WebSocket](http.md#websockets) its own HTTP/1.1 connection between proxies. Other requests always use HTTP/2 between sidecars, and HTTP/1.1 to an application's HTTP port.",
 		test: "config TestPoolOfOne"},
-	{path: "connectionPool.http.useClientProtocol", standard: "false", producer: leave, note: "Only for traffic without mesh mTLS. Takes precedence over `h2UpgradePolicy`.", test: "translate testdata/outside-tls.txtar"},
+	{path: "connectionPool.http.useClientProtocol", standard: "false", producer: leave, note: "Only for traffic without mesh mTLS, which the server's sidecar then passes on in the same version. Takes precedence over `h2UpgradePolicy`.", test: "translate testdata/outside-tls.txtar"},
 }
 
 // limits are the parts of a policy that Envoy has in one: it cannot have those of a subset without those of the host.

@@ -1,6 +1,7 @@
 package config
 
 import (
+	"slices"
 	"strings"
 	"time"
 
@@ -89,5 +90,7 @@ func (m *maker) protocolSettings(spec *meshconfig.MeshConfig) rule.Protocols {
 	}
 	out.NoDetection = m.setting(settings.ProtocolDetection).Text == "disabled"
 	m.lean(spec, &out)
+	zipkin := func(p *meshconfig.MeshConfig_ExtensionProvider) bool { return p.GetZipkin() != nil }
+	out.B3 = !out.NoTracing && (spec.GetDefaultConfig().GetTracing().GetZipkin() != nil || slices.ContainsFunc(spec.ExtensionProviders, zipkin))
 	return out
 }

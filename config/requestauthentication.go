@@ -26,8 +26,8 @@ var requestAuthenticationFields = fieldTable(targetFields, []field{
 	{path: "spec.jwtRules.fromParams", test: "translate TestTokens"},
 	{path: "spec.jwtRules.fromCookies", test: "translate TestTokens"},
 	{path: "spec.jwtRules.forwardOriginalToken", standard: "false", note: "A JWT in a query parameter or cookie is always forwarded to the application.", test: "translate TestTokens"},
-	{path: "spec.jwtRules.outputPayloadToHeader", note: "Clients cannot forge this header.", test: "translate TestTokens"},
-	{path: "spec.jwtRules.outputClaimToHeaders.header", note: "Clients cannot forge this header.", test: "translate TestTokens"},
+	{path: "spec.jwtRules.outputPayloadToHeader", note: "Clients cannot forge the value that the application receives. At a gateway, a client's own value can still select a route, as in Istio.", test: "translate TestTokens"},
+	{path: "spec.jwtRules.outputClaimToHeaders.header", note: "Clients cannot forge the value that the application receives. At a gateway, a client's own value can still select a route, as in Istio.", test: "translate TestTokens"},
 	{path: "spec.jwtRules.outputClaimToHeaders.claim", note: "Dots select nested claims.", test: "translate TestTokens"},
 	{path: "spec.jwtRules.spaceDelimitedClaims", standard: "scope, permission", note: "The claims that you list are used in addition to `scope` and `permission`.", test: "translate TestTokens"},
 })

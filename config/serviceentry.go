@@ -23,7 +23,7 @@ var serviceEntryFields = fieldTable([]field{
 	{path: "spec.ports.targetPort", standard: "number", test: "translate testdata/outside.txtar"},
 	{path: "spec.location", note: "No effect. Traffic to `endpoints` does not use mesh mTLS, and traffic to workloads selected by `workloadSelector` always does.", test: "config testdata/entries.txtar"},
 	{path: "spec.resolution", values: []string{"NONE", "STATIC", "DNS", "DNS_ROUND_ROBIN", "DYNAMIC_DNS"}, standard: "NONE", ours: "NONE connects to the entry's address, or resolves the host", note: "The sidecar resolves names with the DNS server in its `--dns-upstream` flag. For a wildcard host, NONE and DYNAMIC_DNS connect to the name that the client resolved.", test: "translate testdata/outside.txtar"},
-	{path: "spec.endpoints.address", note: "An IPv4 address, or a host name if the ServiceEntry uses DNS resolution. On Kubernetes the name may be a Service's; as in Istio, that traffic has neither the Service's routes nor mesh mTLS. Unix sockets and loopback addresses are not supported.", test: "translate testdata/outside.txtar"},
+	{path: "spec.endpoints.address", note: "An IPv4 address, or a host name if the ServiceEntry uses DNS resolution. On Kubernetes the name may be a Service's; as in Istio, that traffic has neither the Service's routes nor mesh mTLS. `127.0.0.1` is the proxy's own pod, for an [authorizer](../tasks/authorization.md#run-the-authorizer-in-the-pod). Unix sockets and other loopback addresses are not supported.", test: "translate testdata/outside.txtar"},
 	{path: "spec.endpoints.ports", note: "Keyed by the port name in `spec.ports`.", test: "translate testdata/outside.txtar"},
 	{path: "spec.endpoints.labels", note: "Used by subsets.", test: "translate testdata/outside.txtar"},
 	{path: "spec.endpoints.locality", note: "`REGION/ZONE`. Only the zone is used.", test: "translate testdata/outside.txtar"},
@@ -248,6 +248,8 @@ func (m *maker) endpoints(spec *istio.ServiceEntry, ports []mesh.Port) []mesh.En
 		switch {
 		case strings.HasPrefix(e.Address, "unix:"):
 			m.unsupported(at("address"), "Unix socket endpoints are not supported")("make the server listen on an IP address")
+		case e.Address == podLoopback:
+			m.loopbackPorts(e, ports, at("address"))
 		case err == nil || spec.Resolution == istio.ServiceEntry_STATIC:
 			m.publicAddress(e.Address, at("address"))
 		case isHostName(e.Address) && below(e.Address, mesh.ClusterLocalDomain): // the cluster's DNS resolves it

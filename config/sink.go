@@ -35,6 +35,8 @@ var sinkFields = []field{
 	{path: "spec.extensionProviders.envoyOtelAls.logFormat.text", standard: "Istio's", note: "The body of the log record.", test: "config testdata/sinks.txtar"},
 	{path: "spec.extensionProviders.envoyOtelAls.logFormat.labels", note: "The attributes of the log record.", test: "config testdata/sinks.txtar"},
 	{path: "spec.extensionProviders.opentelemetry", note: "Needs no fields: spans go to the control plane's `--otlp-endpoint`.", test: "config testdata/sinks.txtar"},
+	{path: "spec.extensionProviders.zipkin", note: "Makes all proxies read and write [B3 headers](../tasks/observability.md#b3-headers). Needs no fields.", test: "translate TestB3Headers"},
+	{path: "spec.defaultConfig.tracing.zipkin", note: "Like a provider of type `zipkin`.", test: "config TestZipkinEnablesB3"},
 	{path: "spec.extensionProviders.prometheus", note: "Built in; it need not be declared.", test: "config testdata/sinks.txtar"},
 }
 

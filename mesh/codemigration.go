@@ -70,6 +70,14 @@ func migrationCodes() []Code {
 				"so it protects nothing. It blocks `isthmus migrate`. With `strictGuards`, a control plane reports an error " +
 				"if the gateway serves that port under another number, such as 80 for 8080.",
 			"Use the port on which the gateway's pods listen, and the names of existing hosts and routes. Delete an obsolete guard."},
+		{"ISM0355", "Server certificate must contain the SNI", "",
+			"A DestinationRule sets `sni` without `subjectAltNames`. Isthmus then requires that name in the server's certificate. " +
+				"Istio accepts every certificate that the CAs have signed.",
+			"If the certificate has other names, list one in `subjectAltNames`."},
+		{"ISM0356", "Only gateways use the credential", "",
+			"A DestinationRule has `credentialName` and no `workloadSelector`, so [only gateways](../tasks/gateways.md#who-uses-a-credential) " +
+				"use it. A gateway presents a client certificate only for a rule in its own namespace or a root namespace.",
+			"Move the rule to the gateway's namespace. For sidecars, add a `workloadSelector`."},
 		{"ISM0164", "TLS setting cannot be met", "",
 			"A DestinationRule or a Sidecar demands TLS where Istio can provide it and Isthmus cannot. With " +
 				"[`strictGuards`](../security.md#strict-guards), those connections are closed. It blocks `isthmus migrate`.",

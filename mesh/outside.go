@@ -129,3 +129,8 @@ func (s *Service) Home() string {
 func (o *Outside) Sees(namespace string) bool {
 	return o == nil || len(o.Namespaces) == 0 || slices.ContainsFunc(o.Namespaces, func(to string) bool { return InNamespace(namespace, to) })
 }
+
+// OnLoopback reports whether an endpoint is in the pod of the proxy that connects to it. o may be nil.
+func (o *Outside) OnLoopback() bool {
+	return o != nil && slices.ContainsFunc(o.Endpoints, func(e Endpoint) bool { return e.Address == "127.0.0.1" })
+}

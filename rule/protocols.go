@@ -20,6 +20,8 @@ type Protocols struct {
 	PreserveHeaderCase bool
 	// NoTracing removes the tracer. Proxies then create no spans, and pass trace headers on unchanged.
 	NoTracing bool
+	// B3 makes proxies read and write Zipkin's trace headers too.
+	B3 bool `json:",omitempty"`
 	// NoCodeStats turns off Envoy's own statistics of response codes and times. Istio's request metrics do not use them.
 	NoCodeStats bool
 	// WideGateways gives ingress and egress gateways the sidecars' HTTP/2 stream window for responses.

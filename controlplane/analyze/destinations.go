@@ -165,7 +165,7 @@ func (d *destinations) missing(r translate.Resolved, namespace, effect string) {
 	if d.failure != "" && effect != failsMirror {
 		effect = d.failure
 	}
-	code, fix := mesh.CodeNoDestination, ""
+	code, fix := mesh.CodeNoDestination, "route to a Service instead"
 	switch r.Missing {
 	case translate.MissingService:
 		d.missingService(to, namespace, effect)
@@ -173,7 +173,7 @@ func (d *destinations) missing(r translate.Resolved, namespace, effect string) {
 	case translate.MissingPort:
 		code, fix = mesh.CodeNoPort, portFix(to, r.Host)
 	case translate.MissingProtocol:
-		code, fix = mesh.CodeNoProtocol, "route HTTP to an HTTP port and TCP to a TCP port; available ports: "+numbersOf(r.Host.Ports)
+		code, fix = mesh.CodeNoProtocol, "route TCP to a TCP port; for HTTP to a TLS port, set tls.mode in a DestinationRule; available ports: "+numbersOf(r.Host.Ports)
 	case translate.MissingName:
 		fix = "use an exact host that has its own ServiceEntry"
 	case translate.MissingSubset:

@@ -44,6 +44,8 @@ type appPort struct {
 	endpoint netip.AddrPort
 	// idle is the idle timeout that a DestinationRule sets for connections to the application; 0 if none does.
 	idle time.Duration
+	// clientProtocol and originalPath are those of [delivery.Settings].
+	clientProtocol, originalPath bool
 }
 
 // appPorts returns the target ports of a workload's Services, sorted.
@@ -196,7 +198,7 @@ func (p *appPort) httpFilters() []rule.Filter {
 // routes send each request to the application in HTTP/1.1 or HTTP/2.
 func (p *appPort) routes() []*routev3.Route {
 	var out []*routev3.Route
-	if p.followsClient() {
+	if p.followsClient() || p.clientProtocol {
 		http2 := rule.AnyPath()
 		http2.Headers = []*routev3.HeaderMatcher{{Name: keptVersionHeader, HeaderMatchSpecifier: &routev3.HeaderMatcher_StringMatch{
 			StringMatch: &matcherv3.StringMatcher{MatchPattern: &matcherv3.StringMatcher_Exact{Exact: "HTTP/2"}},

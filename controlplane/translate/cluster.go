@@ -66,12 +66,14 @@ func (h *Host) cluster(p mesh.Port, subset, name, stat string, of []mesh.Cluster
 		if p.Protocol.IsHTTP() {
 			ejections = ejection.HTTP
 			connections, offer = h.meshPool(p, widened(pool), bare, atGateway(rules))
+		} else if p.TLS && demandsMeshTLS(said) && pool.Speech != rule.ByPort { // for requests to a gateway; see Host.accepts
+			connections = h.applicationPool(pool, applicationVersions(p, pool, atGateway(rules)), nil)
 		}
 		l.fragment(connections)
 		l.fragment(ejections)
 		l.balance(said, p.Protocol.IsHTTP())
 		h.writeFacts(l, subset)
-		h.writeTLS(l, p, of, bare, offer)
+		h.withServerNames(said.TLS).writeTLS(l, p, of, bare, offer)
 	})
 }
 
@@ -200,7 +202,7 @@ func (h *Host) writeTLS(l *linker, p mesh.Port, of []mesh.ClusterName, bare bool
 		}
 		if i == 0 {
 			at := l.open(cluster.socket)
-			l.upstreamSocket(h.identities(name), speech, sni)
+			l.upstreamSocket(h.acceptedServers(h.identities(name)), speech, sni)
 			l.close(at)
 			continue
 		}
@@ -210,7 +212,7 @@ func (h *Host) writeTLS(l *linker, p mesh.Port, of []mesh.ClusterName, bare bool
 		l.textEntry(structFields, clusterKey, string(name))
 		l.close(match)
 		inside := l.open(socketMatchFields.socket)
-		l.upstreamSocket(h.identities(name), speech, sni)
+		l.upstreamSocket(h.acceptedServers(h.identities(name)), speech, sni)
 		l.close(inside)
 		l.close(at)
 	}

@@ -67,7 +67,7 @@ func Doors(w *mesh.Workload, services []*mesh.Service, ways []*Way) []*Door {
 func (d *Door) Resources(t *mesh.Trust, labels map[string]string, guard rule.Guard, find Lookup) Resources {
 	v, out := newView(t), Resources{}
 	strangers, strangersPlain := d.chains(v, labels, guard, find, externalClient)
-	encrypted := d.Ways[0].Encrypted()
+	encrypted := slices.ContainsFunc(d.Ways, (*Way).Encrypted)
 	address := cmp.Or(d.Bind, "0.0.0.0")
 	l := &listenerv3.Listener{
 		Name:    DoorName(d.Bind, d.Port),

@@ -51,6 +51,7 @@ func Extend(ways []*Way, g rule.Guard) {
 			p.Server, p.PortName = s.Object.Namespace+"/"+s.Object.Name, s.PortName
 		}
 		w.extensions, w.lax = *extensionsAt(g, p), g.Lax
+		w.copiesClaims = slices.ContainsFunc(g.Issuers(), func(i rule.Issuer) bool { return i.SetsHeaders })
 		w.patchSites()
 		w.findUnlisted()
 	}

@@ -36,6 +36,8 @@ type Self struct {
 	// Lax is set while strictGuards is off.
 	Lax bool
 
+	// TrustDomainAliases are those of MeshSettings, separated by spaces so that Self stays comparable.
+	TrustDomainAliases string
 	// istio is [mesh.Trust.IstioDomain].
 	istio mesh.TrustDomain
 }
@@ -92,11 +94,15 @@ type Host struct {
 	// Credential finds what its callers may show to servers outside: set where they are a workload that a rule selects. Without it no
 	// rule that names a credential leads anywhere.
 	Credential func(name string) *mesh.Credential
+	// AgentReadsSecrets replaces Credential for a sidecar on Kubernetes, whose agent reads the Secrets with the pod's service account.
+	AgentReadsSecrets bool
 	// NotGlobal is set if this cluster's Service sets [mesh.AnnotationGlobal] to false, and NamespaceNotGlobal if its Namespace does.
 	NotGlobal, NamespaceNotGlobal bool
 
 	// client is the path of the client's identity; see [Host.ForClient].
 	client string
+	// serverNames narrow the identities of its servers; see [Host.withServerNames].
+	serverNames []string
 	// edge is set if the client is the edge proxy; see [Host.EdgeDestination].
 	edge bool
 	// variant follows the subset in the Envoy cluster name of a backend's variant. inherited are the boundaries that it adds.

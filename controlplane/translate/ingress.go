@@ -220,7 +220,7 @@ func VirtualHost(w *Way, s *Site, routes []Linked) rule.Fragment {
 	introduce(l, routes, gatewayIntroduction)
 	writeBudgetScript(l, routes)
 	var last rule.Fragment
-	if asksClaims(routes) || len(w.extensions.Filters()) > 0 { // Envoy runs no filter for a request without a route
+	if asksClaims(routes) || w.copiesClaims || len(w.extensions.Filters()) > 0 { // Envoy runs no filter for a request without a route
 		last = slices.Concat(unrouted, ofLast)
 	}
 	writeRoutes(l, w.ExposedPort(), routes, nil, last)

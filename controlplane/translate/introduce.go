@@ -17,7 +17,9 @@ import (
 
 // leaves tells whether requests of a route may get to servers outside of the mesh, or copies of them.
 func (r *Linked) leaves() bool {
-	outside := func(to Resolved) bool { return to.Host != nil && (to.Host.SkipsMTLS(to.Said) || to.Host.Dynamic()) }
+	outside := func(to Resolved) bool {
+		return to.Host != nil && (to.opaque || to.Host.SkipsMTLS(to.Said) || to.Host.Dynamic())
+	}
 	return slices.ContainsFunc(r.Targets, outside) || slices.ContainsFunc(r.Mirrors, outside)
 }
 

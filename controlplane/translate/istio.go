@@ -76,7 +76,7 @@ func (h *Host) writeIstioTLS(l *linker, p mesh.Port) {
 	l.textEntry(structFields, clearKey, istioKey)
 	l.close(match)
 	inside := l.open(socketMatchFields.socket)
-	l.verifyingSocket(byIstio, identities, offer, mesh.SNI(p.Number, "", h.Name))
+	l.verifyingSocket(byIstio, h.acceptedServers(identities), offer, mesh.SNI(p.Number, "", h.Name))
 	l.close(inside)
 	l.close(at)
 }

@@ -27,7 +27,9 @@ type Resolved struct {
 	Replaced string
 	// detected is set if the target's port declares no protocol.
 	detected bool
-	retry    retryTarget
+	// opaque is set if the server's proxy does not parse requests on that port.
+	opaque bool
+	retry  retryTarget
 	// variant is set if Cluster is not one of Host.
 	variant *Destination
 }
@@ -44,6 +46,8 @@ const (
 	MissingName     Missing = "name" // it is a pattern, and nobody says which of its hosts is meant
 	// MissingPermission is for a [rule.Target.Refused].
 	MissingPermission Missing = "permission"
+	// missingRoutable is for an endpoint on loopback. A route would open it to a gateway's clients.
+	missingRoutable Missing = "routable endpoint"
 )
 
 // refusedCluster does not exist, so Envoy fails the traffic that a route sends there.
@@ -125,11 +129,13 @@ func resolveAt(h *Host, p mesh.Port, t *rule.Target, to *Host, of rule.Effective
 	}
 	r.Cluster, r.detected = ClusterName(q.Number, t.Subset, to.Name), q.Detect
 	said := of.Settings(q.Number, t.Subset, to.Self.Cluster)
-	// Requests can go to a TLS port if the client's proxy originates the TLS.
-	fits := q.Detect || q.Protocol.IsHTTP() == p.Protocol.IsHTTP() || p.Protocol.IsHTTP() && said.TLS.Encrypts() && to.SkipsMTLS(said)
-	if to.Dynamic() && to.Name != h.Name && p.Protocol.IsHTTP() {
+	r.opaque = !q.CarriesHTTP()
+	if to.Outside.OnLoopback() {
+		r.Cluster = refusedCluster
+		r.lacks(missingRoutable, "destination %s has an endpoint on loopback, which no route can lead to", to.Name)
+	} else if to.Dynamic() && to.Name != h.Name && p.Protocol.IsHTTP() {
 		r.lacks(MissingName, "destination %s is a wildcard host, so a request for a different host cannot be routed to it", to.Name)
-	} else if !fits {
+	} else if !to.accepts(p, q, said, of) {
 		r.lacks(MissingProtocol, "port %d of service %s uses a different protocol than the route", port, to.Name)
 	} else if _, ok := of.Subset(t.Subset); !ok {
 		r.lacks(MissingSubset, "service %s has no subset %q", to.Name, t.Subset)
@@ -137,6 +143,26 @@ func resolveAt(h *Host, p mesh.Port, t *rule.Target, to *Host, of rule.Effective
 		r.Said, r.retry = said, Destination{to, q, t.Subset, of}.retryTarget()
 	}
 	return r
+}
+
+// accepts reports whether the host's port to can take the traffic that a route has received on the port from.
+func (h *Host) accepts(from, to mesh.Port, said rule.Settings, rules rule.Effective) bool {
+	switch {
+	case leavesTLSToApplication(to, said, rules):
+		return from.TLS
+	case to.Detect || to.Protocol.IsHTTP() == from.Protocol.IsHTTP():
+		return true
+	case !from.Protocol.IsHTTP():
+		return false
+	case said.TLS.Encrypts() && h.SkipsMTLS(said):
+		return true
+	}
+	// A port that declares TLS must not get plaintext. With ISTIO_MUTUAL it is that of a gateway's server with the same mode.
+	return !h.ClusterSet && !h.Global && (!to.TLS || demandsMeshTLS(said) && !h.Plain())
+}
+
+func demandsMeshTLS(said rule.Settings) bool {
+	return said.TLS != nil && said.TLS.Mode == rule.SidecarTLS
 }
 
 // itself is where requests and connections go without a rule.

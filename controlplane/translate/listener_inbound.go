@@ -308,6 +308,9 @@ func (in *inbound) appRoutes(p *appPort, name string, policies map[string]*anypb
 		}
 	}
 	host := &routev3.VirtualHost{Name: name, Domains: []string{"*"}, TypedPerFilterConfig: policies, Routes: routes}
+	if p.originalPath {
+		host.RequestHeadersToAdd, remove = copyHeader(rewrittenHeader, originalPathHeader), append(remove, rewrittenHeader)
+	}
 	extendInbound(host, in.extensions(p))
 	return &routev3.RouteConfiguration{Name: name, RequestHeadersToRemove: remove, VirtualHosts: []*routev3.VirtualHost{host}}
 }

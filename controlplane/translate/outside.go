@@ -67,6 +67,9 @@ func (h *Host) SkipsMTLS(said rule.Settings) bool {
 func (h *Host) plainCluster(p mesh.Port, destination, name, stat string, rules rule.Effective) xds.Resource {
 	subset := subsetOf(destination)
 	said, pool, ejection := h.Settings(rules, p, subset), plainPool, &plainEjection
+	if leavesTLSToApplication(p, said, rules) {
+		said.TLS = nil
+	}
 	resolution := mesh.Static
 	if h.Plain() {
 		resolution, pool = h.Outside.Resolution, h.withMeshKeepalive(cmp.Or(said.Pool, pool))
@@ -79,7 +82,7 @@ func (h *Host) plainCluster(p mesh.Port, destination, name, stat string, rules r
 	r := h.ranking(rules, p, destination)
 	all, versions := r.candidates(Destination{h, p, destination, rules}), applicationVersions(p, pool, atGateway(rules))
 	// A pattern has no subsets; and without what a rule has callers show, nobody is reached.
-	closed := h.Dynamic() && len(all) == 0 || said.TLS != nil && said.TLS.Credential != "" && h.shown(said.TLS) == nil
+	closed := h.Dynamic() && len(all) == 0 || said.TLS != nil && said.TLS.Credential != "" && !h.AgentReadsSecrets && h.shown(said.TLS) == nil
 	closed = closed || said.TLS != nil && said.TLS.Unusable
 	return link(name, (*clusterv3.Cluster)(nil), func(l *linker) {
 		l.text(cluster.name, name)

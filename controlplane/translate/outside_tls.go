@@ -2,6 +2,7 @@ package translate
 
 import (
 	"net/netip"
+	"slices"
 	"strings"
 	"time"
 
@@ -56,6 +57,13 @@ func (h *Host) shown(t *rule.ClientTLS) *mesh.Credential {
 	return c
 }
 
+// leavesTLSToApplication reports whether a sidecar passes connections on unchanged, because the rule's credential is for gateways
+// and the application encrypts by itself. On other ports such a rule closes the path.
+func leavesTLSToApplication(p mesh.Port, said rule.Settings, rules rule.Effective) bool {
+	return p.TLS && said.TLS != nil && said.TLS.Credential != "" && !atGateway(rules) &&
+		!slices.ContainsFunc(rules.Own(), func(p *rule.Policy) bool { return p.Selector != nil })
+}
+
 // certified are the names of which a server's certificate has to have one; none: of a pattern, the one that was asked for.
 func (h *Host) certified(t *rule.ClientTLS) []string {
 	switch {
@@ -94,7 +102,10 @@ func (h *Host) plainTLS(alpn []string, said rule.Settings) *tlsv3.UpstreamTlsCon
 	}
 	out.CommonTlsContext.AlpnProtocols = alpn
 	authorities := SystemSecret
-	if t.Credential != "" {
+	byAgent := t.Credential != "" && h.AgentReadsSecrets
+	if byAgent && t.Mode == rule.MutualTLS {
+		out.CommonTlsContext.TlsCertificateSdsSecretConfigs = []*tlsv3.SdsSecretConfig{fileSDS(certfile.KubernetesKeyPair + t.Credential)}
+	} else if t.Credential != "" {
 		if t.Mode == rule.MutualTLS {
 			out.CommonTlsContext.TlsCertificateSdsSecretConfigs = []*tlsv3.SdsSecretConfig{sds(credentialSecret(t.Credential))}
 		}
@@ -127,6 +138,8 @@ func (h *Host) plainTLS(alpn []string, said rule.Settings) *tlsv3.UpstreamTlsCon
 	verify := combined(authorities, sans)
 	if t.CAFile != "" {
 		verify.CombinedValidationContext.ValidationContextSdsSecretConfig = fileSDS(certfile.CASecret(t.CAFile))
+	} else if byAgent {
+		verify.CombinedValidationContext.ValidationContextSdsSecretConfig = fileSDS(certfile.KubernetesCA + t.Credential)
 	}
 	out.CommonTlsContext.ValidationContextType = verify
 	return out

@@ -231,6 +231,7 @@ func (r *Linked) write(l *linker, list fieldNumber, port uint32, repeat bool) {
 	if budget != nil {
 		l.fragment(answersRetried)
 	}
+	r.writeOriginalPath(l)
 	l.fragment(r.introduces)
 }
 

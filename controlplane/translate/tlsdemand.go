@@ -3,6 +3,7 @@ package translate
 import (
 	"net/netip"
 	"slices"
+	"strings"
 
 	"isthmus.dev/isthmus/controlplane/internal/istiopeers"
 	"isthmus.dev/isthmus/controlplane/internal/tlsgap"
@@ -78,4 +79,27 @@ func (h *Host) gapsOf(e *Exporter, p mesh.Port, part selector, t *rule.ClientTLS
 		}
 	}
 	return out
+}
+
+// withServerNames returns the host for clients that accept only the subjectAltNames of a rule with ISTIO_MUTUAL. t may be nil.
+func (h *Host) withServerNames(t *rule.ClientTLS) *Host {
+	if t == nil || t.Mode != rule.SidecarTLS || len(t.Names) == 0 || h.Self.Lax {
+		return h
+	}
+	narrowed := *h
+	narrowed.serverNames = t.Names
+	return &narrowed
+}
+
+// acceptedServers returns the identities that the client accepts. Istio's trust domain stands for that of every exporter,
+// as it does in a mesh of Istio's, so that such a rule does not turn failover off.
+func (h *Host) acceptedServers(identities []string) []string {
+	if h.serverNames == nil {
+		return identities
+	}
+	return slices.DeleteFunc(identities, func(id string) bool {
+		own, path, _ := strings.Cut(strings.TrimPrefix(id, "spiffe://"), "/")
+		domains := append(strings.Fields(h.Self.TrustDomainAliases+" "+string(h.Self.istio)), own, "cluster.local")
+		return !slices.ContainsFunc(domains, func(domain string) bool { return slices.Contains(h.serverNames, "spiffe://"+domain+"/"+path) })
+	})
 }

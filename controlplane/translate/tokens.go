@@ -62,7 +62,7 @@ func tokens(issuers []rule.Issuer, byClaims bool) *corev3.TypedExtensionConfig {
 		any.Requirements = append(any.Requirements, &jwtv3.JwtRequirement{RequiresType: &jwtv3.JwtRequirement_ProviderName{ProviderName: name}})
 	}
 	any.Requirements = append(any.Requirements, &jwtv3.JwtRequirement{RequiresType: &jwtv3.JwtRequirement_AllowMissing{AllowMissing: &emptypb.Empty{}}})
-	l.fragment(rule.Encode(&jwtv3.JwtAuthentication{Rules: []*jwtv3.RequirementRule{{
+	l.fragment(rule.Encode(&jwtv3.JwtAuthentication{BypassCorsPreflight: true, Rules: []*jwtv3.RequirementRule{{
 		Match:           &routev3.RouteMatch{PathSpecifier: &routev3.RouteMatch_Prefix{Prefix: ""}},
 		RequirementType: &jwtv3.RequirementRule_Requires{Requires: &jwtv3.JwtRequirement{RequiresType: &jwtv3.JwtRequirement_RequiresAny{RequiresAny: any}}},
 	}}}))

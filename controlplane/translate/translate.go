@@ -34,6 +34,7 @@ package translate
 import (
 	"google.golang.org/protobuf/proto"
 
+	"isthmus.dev/isthmus/controlplane/internal/delivery"
 	"isthmus.dev/isthmus/internal/tunnels"
 	"isthmus.dev/isthmus/mesh"
 	"isthmus.dev/isthmus/rule"
@@ -92,9 +93,14 @@ func Inbound(t *mesh.Trust, w *mesh.Workload, services []*mesh.Service, guard ru
 
 // InboundWith is [Inbound] for a workload whose Sidecar has ingress listeners, or whose Services have idle timeouts.
 func InboundWith(t *mesh.Trust, w *mesh.Workload, services []*mesh.Service, listeners []rule.Ingress, idle ApplicationIdle, guard rule.Guard) Resources {
+	return InboundFor(t, w, services, listeners, delivery.Settings{Idle: idle}, guard)
+}
+
+// InboundFor is [InboundWith] with all settings that follow from the rules of the workload's clients.
+func InboundFor(t *mesh.Trust, w *mesh.Workload, services []*mesh.Service, listeners []rule.Ingress, s delivery.Settings, guard rule.Guard) Resources {
 	out, ports := Resources{}, withListeners(appPorts(w, services), listeners, guard.Lax)
 	for _, p := range ports {
-		p.idle = idle[p.number]
+		p.idle, p.clientProtocol, p.originalPath = s.Idle[p.number], s.ClientProtocol[p.number], s.OriginalPath
 	}
 	newView(t).inbound(out, w, ports, guard)
 	preserveSource(out, w, ports)

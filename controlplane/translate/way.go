@@ -45,6 +45,8 @@ type Way struct {
 	extensions envoyfilter.Applied
 	lax        bool
 	unlisted   []string
+	// copiesClaims is set if a JWT can add headers, and so select a route for a request that had none.
+	copiesClaims bool
 }
 
 // Encrypted tells whether clients speak TLS there.

@@ -11,11 +11,12 @@ import (
 func (f *folding) limit(entry *mesh.Service) {
 	o, home, host, table := entry.Outside, entry.Home(), entry.Name.Name, f.state.Mesh.Owners()
 	pinned, authorizer := f.state.Mesh.AuthorizerAt(mesh.Host(host))
+	private := o.OnLoopback() || table.DeniesAny(home, host) != ""
 	switch {
-	case o.Root || pinned == home:
-	case table.DeniesAny(home, host) != "" && o.Sees(home):
+	case o.Root || pinned == home && !o.OnLoopback():
+	case private && o.Sees(home):
 		o.Namespaces = []string{home}
-	case table.DeniesAny(home, host) != "":
+	case private:
 		o.Namespaces = []string{"~"}
 	case !authorizer:
 		for _, wildcard := range wildcardsAbove(host) {

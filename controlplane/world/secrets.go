@@ -38,8 +38,8 @@ func (s *Snapshot) SecretNames(gateway *mesh.Workload) []string {
 			}
 		}
 	}
-	for object, p := range s.Originating.All() {
-		if mesh.InNamespace(gateway.Name.Namespace, object.Namespace) && mesh.SelectedAny(p.Selector, s.Injected(gateway).LabelSets()) {
+	for _, p := range s.Originating.All() {
+		if s.UsesCredentials(gateway, p) {
 			for _, name := range p.Credentials() {
 				names = append(names, name, name+mesh.CASecretSuffix)
 			}
@@ -106,4 +106,24 @@ func (f *folding) setOriginating(name mesh.ObjectName, is *rule.Object) {
 	} else if s.Originating.At(name) != nil {
 		s.Originating = s.Originating.With(nil, name)
 	}
+}
+
+// UsesCredentials reports whether a DestinationRule may make a proxy use the secrets of the proxy's namespace. Without a selector
+// it may do so only at gateways. A tenant can have a shared gateway verify servers, but cannot have it present a client certificate.
+func (s *Snapshot) UsesCredentials(w *mesh.Workload, p *rule.Policy) bool {
+	own := mesh.InNamespace(w.Name.Namespace, p.Object.Namespace)
+	switch {
+	case p.Selector != nil:
+		return own && mesh.SelectedAny(p.Selector, s.Injected(w).LabelSets())
+	case !w.Ingress || !p.Audience.Has(w.Name.Namespace):
+		return false
+	case own || s.IsRoot(p.Object.Namespace):
+		return true
+	}
+	all := p.All()
+	for i := range p.Subsets {
+		all = append(all, p.Subsets[i].All()...)
+	}
+	return (&rule.Listen{Origin: p.Origin}).Reaches(w.Name.Namespace) &&
+		!slices.ContainsFunc(all, func(s rule.Settings) bool { return s.TLS != nil && s.TLS.Mode == rule.MutualTLS })
 }

@@ -67,3 +67,10 @@ func Paths(secret string) (certificates, key string) {
 	certificates, key, _ = strings.Cut(strings.TrimPrefix(secret, Prefix), separator)
 	return certificates, key
 }
+
+// The secrets that a sidecar's agent reads from a Kubernetes Secret of its namespace have these prefixes, and then the Secret's name.
+// Split rejects them as paths, so an agent of an earlier release fails the connections that need them.
+const (
+	KubernetesKeyPair = Prefix + "secret:"
+	KubernetesCA      = Prefix + "secret-ca:"
+)

@@ -45,9 +45,9 @@ var rows = slices.Concat(
 	each(Row{Path: connections, Protects: true}, "httpMergeSlashes httpPathWithEscapedSlashesAction httpHeadersWithUnderscoresAction"),
 	each(Row{}, `defaultVirtualServiceExportTo defaultDestinationRuleExportTo localityLbSetting protocolDetectionTimeout tcpKeepalive
 		enableTracing accessLogFile accessLogFormat accessLogEncoding defaultProviders`),
-	each(Row{Path: provider}, "name envoyExtAuthzHttp envoyExtAuthzGrpc envoyFileAccessLog envoyOtelAls opentelemetry prometheus"),
+	each(Row{Path: provider}, "name envoyExtAuthzHttp envoyExtAuthzGrpc envoyFileAccessLog envoyOtelAls opentelemetry zipkin prometheus"),
 	each(Row{Path: proxy}, `connectionSettings gatewayTopology.forwardClientCertDetails proxyHeaders.preserveHttp1HeaderCase
-		tracing.sampling tracing.customTags`),
+		tracing.sampling tracing.customTags tracing.zipkin`),
 
 	[]Row{
 		{Path: "meshMTLS.minProtocolVersion", Verdict: AlreadySo, Note: "Isthmus's sidecars use only TLS 1.3 with each other"},
@@ -77,9 +77,13 @@ var rows = slices.Concat(
 	skipped(proxy, "tracingServiceName", fixedTags),
 	skipped(proxy, "zipkinAddress", collector),
 	skipped(headers, "metadataExchangeHeaders", "proxies exchange no metadata headers"),
-	skipped(tracing, "zipkin lightstep datadog stackdriver openCensusAgent tlsSettings", collector),
+	skipped(tracing, "zipkin.address lightstep datadog stackdriver openCensusAgent tlsSettings", collector),
 	skipped(tracing, "maxPathTagLength enableIstioTags", fixedTags),
-	skipped(provider, "zipkin lightstep datadog stackdriver opencensus skywalking envoyOtelAls.service envoyOtelAls.port", collector),
+	skipped(provider+"zipkin.", "service port path timeout headers", collector),
+	skipped(provider+"zipkin.", "maxTagLength", fixedTags),
+	skipped(provider+"zipkin.", "enable64bitTraceId traceContextOption",
+		"proxies use both B3 and traceparent, and new trace IDs have 128 bits"),
+	skipped(provider, "lightstep datadog stackdriver opencensus skywalking envoyOtelAls.service envoyOtelAls.port", collector),
 	skipped(provider+"opentelemetry.", "service port http grpc", collector),
 	skipped(provider+"opentelemetry.", "maxTagLength resourceDetectors serviceAttributeEnrichment", fixedTags),
 

@@ -118,6 +118,8 @@ func runtime(kind mesh.ProxyKind, limits Limits) *bootstrapv3.LayeredRuntime {
 	keys["envoy.reloadable_features.enable_send_rst_on_user_space_socket"] = false
 	// With its newer parser, the HTTP inspector takes any word for a method, and closes a connection after 64 KiB without a line end.
 	keys["envoy.reloadable_features.http_inspector_use_balsa_parser"] = false
+	// Envoy then removes a #fragment before routes and policies see the path, instead of responding 400.
+	keys["envoy.reloadable_features.http_reject_path_with_fragment"] = false
 	// An overloaded proxy defers requests instead of HTTP/2 PINGs, so its peers do not take it for dead. A lower limit splits
 	// the requests of a busy connection into more reads and writes (docs/performance.md#cost-of-a-request).
 	keys["http.max_requests_per_io_cycle"] = 8

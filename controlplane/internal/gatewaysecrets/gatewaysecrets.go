@@ -25,7 +25,7 @@ type demand struct {
 // refresh updates names, and withdraws the reader's results for all other Secrets. It reports whether the reader needs to be told.
 func (d *demand) refresh(ctx context.Context) (changed bool, err error) {
 	s, old := d.state.Snapshot(), d.seen
-	if !s.Ready || old != nil && old.StrictGuards() == s.StrictGuards() &&
+	if !s.Ready || old != nil && old.StrictGuards() == s.StrictGuards() && old.Mesh == s.Mesh &&
 		old.Fronts.Same(s.Fronts) && old.Originating.Same(s.Originating) && old.Gateways.Same(s.Gateways) &&
 		old.GatewayAPI.BackendTLS.Same(s.GatewayAPI.BackendTLS) {
 		return false, nil

@@ -51,12 +51,16 @@ func (g *Gateway) ClaimPort(s *rule.Server) (p *Port, why string) {
 	switch first := g.ports[at].first; {
 	case first.Bind != s.Bind:
 		return nil, fmt.Sprintf("port %d is already used by %s with a different bind address", s.Port, where(first, s))
-	case first.Form() != s.Form():
+	case first.Form() != s.Form() && !(sharesWithTLS(first) && sharesWithTLS(s)):
 		return nil, fmt.Sprintf("port %d already serves %s, as set by %s, and cannot also serve %s",
 			s.Port, first.Form(), where(first, s), s.Form())
 	}
 	return g.ports[at], ""
 }
+
+// sharesWithTLS reports whether a server can share a port with TLS servers. Inside the mesh's mTLS, a gateway tells requests from
+// a TLS handshake by the first bytes, which a TCP client may never send.
+func sharesWithTLS(s *rule.Server) bool { return s.Encrypted() || s.Mesh && !s.Whole }
 
 // where names a server as seen from another.
 func where(s, from *rule.Server) string {
@@ -123,7 +127,7 @@ func (p *Port) diverted(s *rule.Server, name mesh.Host) iter.Seq2[mesh.Host, Bin
 			}
 			var routes []Binding
 			for other, b := range p.routed[host] {
-				if other != s && (other.Whole && host == name || !other.Whole && other == serving) {
+				if other != s && other != nil && (other.Whole && host == name || !other.Whole && other == serving) {
 					routes = append(routes, b)
 				}
 			}

@@ -60,7 +60,9 @@ type Plan struct {
 	referrers pmap.Map[mesh.Host, hostSet]
 	// labelled are those of hosts whose rules choose callers by labels.
 	labelled pmap.Map[mesh.Host, built]
-	layers   layers
+	// rewritten counts the routes that rewrite paths, by the service that they lead to.
+	rewritten pmap.Map[mesh.ServiceName, int]
+	layers    layers
 	// placed are the hosts that layers have. A lazy plan has none; any other has all but unplaced.
 	placed   pmap.Map[mesh.Host, placed]
 	unplaced hostSet
@@ -125,6 +127,7 @@ func (p Plan) Advance(s *world.Snapshot, most int) Plan {
 	st.retell()
 	st.membership()
 	st.rest()
+	st.countRewrites()
 	st.mark()
 	st.take(most)
 	st.renewHosts()

@@ -85,6 +85,13 @@ func Shows(s *world.Snapshot, namespace string) func(name string) *mesh.Credenti
 	}
 }
 
+// usesCredentials reports whether the rules in force for a proxy name credentials, and it may use them all.
+func (p Plan) usesCredentials(w *mesh.Workload, rules rule.Effective) bool {
+	return len(rules.Credentials()) > 0 && !slices.ContainsFunc(rules.Own(), func(policy *rule.Policy) bool {
+		return policy.Selector == nil && len(policy.Credentials()) > 0 && !p.seen.UsesCredentials(w, policy)
+	})
+}
+
 // secrets are those that the rules name which select a workload.
 func (p Plan) secrets(w *mesh.Workload, hosts map[mesh.Host]*forSome) xds.State {
 	var names []string
@@ -142,7 +149,12 @@ func (p Plan) forSome(b *built, w *mesh.Workload, view string) *forSome {
 	if ownClusters {
 		of.zone = w.Zone
 	}
-	if rules.Selected() != "" {
+	switch {
+	case !p.usesCredentials(w, rules):
+	case !w.Ingress && p.seen.OnKubernetes():
+		h.AgentReadsSecrets = true
+		of.matches += "agent "
+	default:
 		h.Credential = ClientCredentialsOf(p.seen, w)
 		made.shown = rules.Credentials()
 		for _, name := range made.shown {

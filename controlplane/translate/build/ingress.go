@@ -247,6 +247,7 @@ func (p Plan) routes(next, had *ingress, c *change, reshaped map[mesh.Host]bool)
 	targets, names := map[mesh.Host]bool{}, map[string]bool{}
 	extended := slices.ContainsFunc(slices.Concat(had.guard.Said, next.guard.Said), func(a *rule.Access) bool { return a.Extension != nil })
 	relink := next.guard.Gateway != had.guard.Gateway || extended && (!next.guard.Same(had.guard) || !next.fronts.Same(had.fronts))
+	relink = relink || !next.guard.Same(had.guard) && copiesClaims(next.guard) != copiesClaims(had.guard)
 	for _, way := range next.ways {
 		if way.Whole {
 			for i := range way.Sites {
@@ -308,6 +309,10 @@ func (p Plan) routes(next, had *ingress, c *change, reshaped map[mesh.Host]bool)
 			}
 		}
 	}
+}
+
+func copiesClaims(g rule.Guard) bool {
+	return slices.ContainsFunc(g.Issuers(), func(i rule.Issuer) bool { return i.SetsHeaders })
 }
 
 // sameFrame tells whether two ways have the same route configuration but for what is in its virtual hosts.

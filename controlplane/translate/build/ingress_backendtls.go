@@ -2,6 +2,7 @@ package build
 
 import (
 	"reflect"
+	"slices"
 
 	"isthmus.dev/isthmus/controlplane/internal/backendtls"
 	"isthmus.dev/isthmus/controlplane/translate"
@@ -40,14 +41,26 @@ func (p Plan) originate(next *ingress, rewired bool) (changed []mesh.Host) {
 
 // ownBackend returns what a gateway has of a host because a BackendTLSPolicy or a DestinationRule applies to it alone, or nil.
 func (p Plan) ownBackend(next *ingress, host mesh.Host) *forSome {
-	if next.originated.settings[host] == nil {
-		return p.selectedFor(next.workload, host)
+	w, backendTLS := next.workload, next.originated.settings[host] != nil
+	if !backendTLS {
+		if selected := p.selectedFor(w, host); selected != nil || p.hosts.At(host) == nil || !namesCredentials(p.hosts.At(host).host) {
+			return selected
+		}
 	}
 	h, rules := p.gatewayFinder(next)(host)
 	if h == nil {
 		return nil
 	}
-	h.Credential = ClientCredentialsOf(p.seen, next.workload) // for the ports that a DestinationRule governs; h is a copy
-	resources := inZone(translate.DestinationsOf(h, rules, nil), next.workload.Zone)
-	return &forSome{resources: resources, names: namesByType(resources), shown: rules.Credentials()}
+	own, out := *h, &forSome{}
+	if p.usesCredentials(w, rules) {
+		own.Credential, out.shown = ClientCredentialsOf(p.seen, w), rules.Credentials()
+	}
+	out.resources = inZone(translate.DestinationsOf(&own, rules, nil), w.Zone)
+	out.names = namesByType(out.resources)
+	return out
+}
+
+func namesCredentials(h *translate.Host) bool {
+	return h.Rules != nil &&
+		slices.ContainsFunc(h.Rules.Policies, func(w rule.Written[rule.Policy]) bool { return len(w.Rule.Credentials()) > 0 })
 }

@@ -4,6 +4,7 @@ import (
 	"maps"
 	"slices"
 
+	"isthmus.dev/isthmus/controlplane/internal/delivery"
 	"isthmus.dev/isthmus/controlplane/translate"
 	"isthmus.dev/isthmus/controlplane/world"
 	"isthmus.dev/isthmus/mesh"
@@ -24,7 +25,7 @@ type Own struct {
 	serving  *mesh.Serving
 	// listeners are the ingress listeners of the workload's Sidecar.
 	listeners []rule.Ingress
-	idle      translate.ApplicationIdle
+	delivery  delivery.Settings
 	// gates are what the workload's namespace and the root namespace say, guard what of it is for the workload.
 	gates      rule.Levels[rule.Gate]
 	guard      rule.Guard
@@ -41,7 +42,7 @@ type Own struct {
 func (p Plan) own(name mesh.WorkloadName, had Own) Own {
 	next := p.inputs(name, had)
 	p.clientSide(&next, name.Namespace, had)
-	next.idle = p.applicationIdle(next.workload, next.serving, next.view) // only Envoy clusters depend on it
+	next.delivery = p.delivery(next.workload, next.serving, next.view)
 	next.serverSide(had)
 	return next
 }
@@ -75,7 +76,7 @@ func (p Plan) clientSide(next *Own, namespace string, had Own) {
 
 // sameServerSide reports whether two sidecars' inbound resources have the same inputs.
 func (o *Own) sameServerSide(had Own) bool {
-	return slices.Equal(o.listeners, had.listeners) && maps.Equal(o.idle, had.idle) && sameCallers(o.trust, had.trust) && o.serving == had.serving && o.guard.Same(had.guard) && sameServer(o.workload, had.workload)
+	return slices.Equal(o.listeners, had.listeners) && o.delivery.Equal(had.delivery) && sameCallers(o.trust, had.trust) && o.serving == had.serving && o.guard.Same(had.guard) && sameServer(o.workload, had.workload)
 }
 
 // serverSide translates a sidecar's inbound resources, unless those of had are current.
@@ -91,26 +92,10 @@ func (o *Own) serverSide(had Own) {
 	}
 	if o.workload != nil && (o.serving != nil || len(o.listeners) > 0 || translate.Open(o.guard)) {
 		o.made++
-		for t, resources := range translate.InboundWith(o.trust, o.workload, services, o.listeners, o.idle, o.guard) {
+		for t, resources := range translate.InboundFor(o.trust, o.workload, services, o.listeners, o.delivery, o.guard) {
 			o.state = o.state.Apply(t, resources, nil)
 		}
 	}
-}
-
-// applicationIdle returns the idle timeouts of the DestinationRules that the workload would use to call its own Services.
-func (p Plan) applicationIdle(w *mesh.Workload, serving *mesh.Serving, view string) translate.ApplicationIdle {
-	if w == nil || serving == nil {
-		return nil
-	}
-	idle := translate.ApplicationIdle{}
-	for _, service := range serving.Services {
-		for _, name := range []mesh.Host{service.Name.LocalHost(), service.Name.ClusterSetHost()} {
-			if b := p.hosts.At(name); b != nil && b.host.Rules != nil {
-				idle.Add(b.host, b.host.ForWorkload(view, w.Labels), service, w)
-			}
-		}
-	}
-	return idle
 }
 
 // catchAll is what the listener for connections depends on that have none of their own.

@@ -4,6 +4,7 @@ import (
 	"maps"
 	"reflect"
 	"slices"
+	"strings"
 	"sync"
 
 	"isthmus.dev/isthmus/controlplane/internal/eligibility"
@@ -68,7 +69,7 @@ func (st *step) mark() {
 		}
 	}
 	if failureDetection(st.old) != failureDetection(st.new) || !reflect.DeepEqual(st.old.Mesh.Owners(), st.new.Mesh.Owners()) ||
-		st.old.StrictGuards() != st.new.StrictGuards() ||
+		st.old.StrictGuards() != st.new.StrictGuards() || aliasesOf(st.old) != aliasesOf(st.new) ||
 		!sameSelf(st.old.Identity, st.new.Identity) || !slices.Equal(st.old.Roots(), st.new.Roots()) || st.old.Scopes != st.new.Scopes ||
 		st.old.Mesh.PathNormalization() != st.new.Mesh.PathNormalization() || st.old.Mesh.ProtocolSettings() != st.new.Mesh.ProtocolSettings() ||
 		!reflect.DeepEqual(st.old.Mesh.LocalityDefaults(), st.new.Mesh.LocalityDefaults()) ||
@@ -309,9 +310,17 @@ func selfOf(s *world.Snapshot) translate.Self {
 	if roots := s.Roots(); len(roots) > 1 {
 		self.SecondRoot = roots[1]
 	}
+	self.TrustDomainAliases = aliasesOf(s)
 	self.Paths, self.Protocols = s.Mesh.PathNormalization(), s.Mesh.ProtocolSettings()
 	self.FailureDetection, self.Lax = failureDetection(s), !s.StrictGuards()
 	return self
+}
+
+func aliasesOf(s *world.Snapshot) string {
+	if s.Mesh == nil {
+		return ""
+	}
+	return strings.Join(s.Mesh.Aliases, " ")
 }
 
 func failureDetection(s *world.Snapshot) resilience.Profile {

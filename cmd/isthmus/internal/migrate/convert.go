@@ -191,7 +191,7 @@ func withEffect(object fields, prefix string) fields {
 			continue
 		}
 		if inner, ok := value.(fields); ok && !(listed && (row.Protects || verdict == meshverdict.Unsupported)) {
-			if value = withEffect(inner, prefix+name+"."); len(value.(fields)) == 0 {
+			if value = withEffect(inner, prefix+name+"."); len(value.(fields)) == 0 && name != "zipkin" { // an empty one selects B3
 				continue
 			}
 		}
