@@ -10,11 +10,13 @@ import (
 	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
 	"k8s.io/apimachinery/pkg/runtime/schema"
 	gatewayv1 "sigs.k8s.io/gateway-api/apis/v1"
+
+	"isthmus.dev/isthmus/internal/istiotrust"
 )
 
 const (
-	istioClass      = "istio"
-	istioController = "istio.io/gateway-controller"
+	istioClass      = istiotrust.GatewayClass
+	istioController = istiotrust.GatewayController
 	// istiodDeployment and istiodPod name the caches of the objects that istiodSelector selects.
 	istiodDeployment, istiodPod = "istiod Deployment", "istiod Pod"
 	istiodSelector              = "app=istiod"

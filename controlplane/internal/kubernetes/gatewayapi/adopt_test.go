@@ -34,7 +34,7 @@ func TestIstioClassIsAdoptedOnceIstiodIsGone(t *testing.T) {
 			} {
 				c.pass(2 * time.Minute)
 				controller, _, _ := unstructured.NestedString(c.get(classKind, "", istioClass).Object, "spec", "controllerName")
-				provisioned, check := c.get("Deployment", "shop", nameFor("web")) != nil, c.monitor.Check().Message
+				provisioned, check := c.get("Deployment", "shop", "web-istio") != nil, c.monitor.Check().Message
 				if want := adopt && step.blocker == ""; (controller == mesh.GatewayController) != want || provisioned != want {
 					t.Errorf("adopt %t, blocker %q: the controller is %s, provisioned %t", adopt, step.blocker, controller, provisioned)
 				}

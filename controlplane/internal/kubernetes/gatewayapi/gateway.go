@@ -42,7 +42,7 @@ func accept(g *rule.Gateway) (usable []rule.Listener, rejected rule.Problem) {
 // gatewayStatus returns the status to write for one of our Gateways, or nil.
 func (c *Controller) gatewayStatus(s *world.Snapshot, u *unstructured.Unstructured) any {
 	o := compiled(s, config.KindAPIGateway, u)
-	if o == nil || s.GatewayAPI.Own(o.Name) == nil || u.GetDeletionTimestamp() != nil {
+	if o == nil || s.GatewayAPI.Own(o.Name) == nil || s.GatewayAPI.LeftToIstio(o.Name) || u.GetDeletionTimestamp() != nil {
 		return nil
 	}
 	if !c.knowsServices() {
@@ -51,7 +51,7 @@ func (c *Controller) gatewayStatus(s *world.Snapshot, u *unstructured.Unstructur
 	front := s.Fronts.At(o.Name)
 	listeners := s.GatewayAPI.ListenerStatuses(o.Gateway, front.Routes, s)
 	usable, rejected := accept(o.Gateway)
-	service, _ := c.cached("Service", u.GetNamespace(), nameFor(u.GetName()))
+	service, _ := c.cached("Service", u.GetNamespace(), c.nameOf(u))
 	if service == nil && rejected.Reason == "" && time.Since(u.GetCreationTimestamp().Time) < provisioningTime {
 		c.recheck.Store(true)
 		return nil
@@ -61,7 +61,7 @@ func (c *Controller) gatewayStatus(s *world.Snapshot, u *unstructured.Unstructur
 	own := conditions{&next.Conditions, u.GetGeneration()}
 	pending := trouble(gatewayv1.GatewayReasonInvalid, "the Gateway is not accepted")
 	if next.Addresses = nil; rejected.Reason == "" {
-		if next.Addresses, pending = awaitService(u, service, usable); pending.Reason == "" {
+		if next.Addresses, pending = c.awaitService(u, service, usable); pending.Reason == "" {
 			pending = c.awaitProxies(s, front.Listen, listeners, next, u.GetGeneration())
 		}
 	}
@@ -92,8 +92,8 @@ func (c conditions) accept(rejected rule.Problem, listeners []attach.ListenerSta
 }
 
 // awaitService returns the addresses of a Gateway's Service, which may be nil, and why that does not lead to all listeners yet.
-func awaitService(gateway, service *unstructured.Unstructured, listeners []rule.Listener) ([]gatewayv1.GatewayStatusAddress, rule.Problem) {
-	name := nameFor(gateway.GetName())
+func (c *Controller) awaitService(gateway, service *unstructured.Unstructured, listeners []rule.Listener) ([]gatewayv1.GatewayStatusAddress, rule.Problem) {
+	name := c.nameOf(gateway)
 	waiting := trouble(gatewayv1.GatewayReasonPending, "Service "+name+" is not provisioned yet; check the Deployment "+
 		mesh.SystemNamespace+"/isthmus-provisioner, which the Helm value gatewayAPI.gateways installs")
 	var addresses []gatewayv1.GatewayStatusAddress
@@ -167,7 +167,11 @@ func (c *Controller) awaitProxies(s *world.Snapshot, gateway *rule.Listen, liste
 	case !served:
 		return trouble(gatewayv1.GatewayReasonInvalid, "no listener can be served; see their conditions")
 	case len(ready) == 0:
-		return trouble(gatewayv1.GatewayReasonPending, "no pod of Deployment "+nameFor(gateway.Object.Name)+" is ready")
+		name := nameFor(gateway.Object.Name)
+		if u, _ := c.cached(config.KindAPIGateway, gateway.Object.Namespace, gateway.Object.Name); u != nil {
+			name = c.nameOf(u)
+		}
+		return trouble(gatewayv1.GatewayReasonPending, "no pod of Deployment "+name+" is ready")
 	case !known && slices.ContainsFunc(ready, func(pod mesh.WorkloadName) bool { return !c.Acknowledged(s, pod) }):
 		c.recheck.Store(true) // no event reports an acknowledgement
 		return trouble(gatewayv1.GatewayReasonPending, "the pods have not acknowledged the configuration; see isthmus proxy status")

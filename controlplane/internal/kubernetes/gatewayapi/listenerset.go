@@ -23,8 +23,8 @@ func (c *Controller) listenerSetStatus(s *world.Snapshot, u *unstructured.Unstru
 		return nil
 	}
 	gateway, _ := c.cached(config.KindAPIGateway, set.Parent.Namespace, set.Parent.Name)
-	if gateway == nil {
-		return nil // an event follows
+	if gateway == nil || s.GatewayAPI.LeftToIstio(set.Parent) {
+		return nil // an event follows, or istiod writes the status
 	}
 	next, front := field[gatewayv1.GatewayStatus](u, "status"), s.Fronts.At(set.Parent)
 	pending := s.GatewayAPI.Refusal(set)
@@ -43,8 +43,8 @@ func (c *Controller) listenerSetStatus(s *world.Snapshot, u *unstructured.Unstru
 				served = append(served, *l.Listener)
 			}
 		}
-		service, _ := c.cached("Service", set.Parent.Namespace, nameFor(set.Parent.Name))
-		if _, pending = awaitService(gateway, service, served); pending.Reason != "" {
+		service, _ := c.cached("Service", set.Parent.Namespace, c.nameOf(gateway))
+		if _, pending = c.awaitService(gateway, service, served); pending.Reason != "" {
 			pending.Reason = "ParentNotProgrammed"
 		} else {
 			pending = c.awaitProxies(s, front.Listen, listeners, next, u.GetGeneration())

@@ -60,6 +60,11 @@ func worse(first, second error) error {
 
 // apply creates or updates one object, unless it is unchanged since the last call.
 func (c *Provisioner) apply(ctx context.Context, kind string, want, owner *unstructured.Unstructured) error {
+	return c.applyAs(ctx, manager, kind, want, owner)
+}
+
+// applyAs is apply under a field manager. Under istiod's, it takes over what istiod has written for the owner.
+func (c *Provisioner) applyAs(ctx context.Context, as, kind string, want, owner *unstructured.Unstructured) error {
 	cached, w := c.cached(kind, want.GetNamespace(), want.GetName())
 	if w == nil {
 		return errUnlisted
@@ -77,10 +82,14 @@ func (c *Provisioner) apply(ctx context.Context, kind string, want, owner *unstr
 		before = want
 	case err != nil:
 		return err
+	case as == istioController && fromIstiod(before, owner):
+		if _, err := api.Apply(ctx, want.GetName(), kept(before, want), metav1.ApplyOptions{FieldManager: keptManager, Force: true}); err != nil {
+			return err
+		}
 	case !metav1.IsControlledBy(before, owner):
 		return errTaken
 	}
-	after, err := api.Apply(ctx, want.GetName(), want, metav1.ApplyOptions{FieldManager: manager, Force: true})
+	after, err := api.Apply(ctx, want.GetName(), want, metav1.ApplyOptions{FieldManager: as, Force: true})
 	if err == nil && kind == "Deployment" && after.GetGeneration() == 1 {
 		// Nobody has scaled it yet: it is new, or this patch failed before.
 		// Another manager owns the count, so that the next apply does not reset it.

@@ -197,6 +197,8 @@ type plan struct {
 	frozen bool
 	// foreign is set if its class has another controller.
 	foreign bool
+	// istiod is set if its class is Istio's, and its revision is not ours.
+	istiod bool
 	// hasSets is set if ListenerSets name it.
 	hasSets bool
 	// listeners is empty unless it is accepted. secrets are the names to share, by namespace.
@@ -217,7 +219,7 @@ func (c *Provisioner) newPlan(gateway *unstructured.Unstructured) (plan, error) 
 	if g == nil {
 		// A class that is missing for a moment, as during a reinstallation, must not release the load balancer.
 		controller := s.GatewayAPI.Classes.At(string(field[gatewayv1.GatewaySpec](gateway, "spec").GatewayClassName))
-		return plan{foreign: controller != nil && *controller != mesh.GatewayController}, nil
+		return plan{foreign: controller != nil && *controller != mesh.GatewayController, istiod: s.GatewayAPI.LeftToIstio(name)}, nil
 	}
 	if listeners, rejected := accept(g); rejected.Reason == "" {
 		listen, requested := s.GatewayAPI.Listen(name), s.GatewayAPI.Requested(name)
@@ -235,9 +237,9 @@ func (c *Provisioner) syncGateway(ctx context.Context, gateway *unstructured.Uns
 	if len(p.listeners) > 0 {
 		return c.provision(ctx, gateway, p)
 	}
-	if p.foreign {
+	if name := c.nameOf(gateway); p.foreign && (!p.istiod || name == nameFor(gateway.GetName())) { // istiod takes back its own
 		for _, kind := range provisioned {
-			if u, _ := c.cached(kind.kind, gateway.GetNamespace(), nameFor(gateway.GetName())); u != nil && metav1.IsControlledBy(u, gateway) {
+			if u, _ := c.cached(kind.kind, gateway.GetNamespace(), name); u != nil && metav1.IsControlledBy(u, gateway) {
 				err = errors.Join(err, c.remove(ctx, kind.resource, u))
 			}
 		}
@@ -251,7 +253,7 @@ func (c *Provisioner) syncGateway(ctx context.Context, gateway *unstructured.Uns
 // link compiles a Gateway with its ListenerSets, the cached classes and the grants for their Secrets, as the control plane does.
 func (c *Provisioner) link(gateway *unstructured.Unstructured) (*world.Snapshot, error) {
 	sets := c.setsOf(gateway)
-	updates := c.namespacesOf(sets)
+	updates := c.namespacesOf(append(sets, gateway))
 	for _, u := range c.list(classKind) {
 		controller := field[gatewayv1.GatewayClassSpec](u, "spec").ControllerName
 		updates = append(updates, mesh.SetGatewayClass{Name: u.GetName(), Controller: string(controller)})
@@ -287,12 +289,18 @@ func (c *Provisioner) provision(ctx context.Context, gateway *unstructured.Unstr
 	if !c.manages(gateway.GetNamespace()) {
 		return fmt.Errorf("namespace %s %w", gateway.GetNamespace(), errUnmanaged)
 	}
-	image := c.injectedImage()
-	if live, _ := c.cached("Deployment", gateway.GetNamespace(), nameFor(gateway.GetName())); live != nil && image == "" {
+	image, name := c.injectedImage(), c.nameOf(gateway)
+	if live, _ := c.cached("Deployment", gateway.GetNamespace(), name); live != nil && image == "" {
 		image, _, _ = unstructured.NestedString(live.Object, "spec", "template", "metadata", "annotations", annotationImage)
 	}
 	unshared := c.shareSecrets(ctx, gateway, p.secrets)
-	service, _ := c.cached("Service", gateway.GetNamespace(), nameFor(gateway.GetName()))
+	if name != nameFor(gateway.GetName()) {
+		if unshared != nil { // our pods would replace Istio's, and serve no TLS
+			return unshared
+		}
+		return c.provisionInPlace(ctx, gateway, Template{Image: image, Balancer: c.config.Balancer}, p.listeners)
+	}
+	service, _ := c.cached("Service", gateway.GetNamespace(), name)
 	template := Template{Image: image, Balancer: c.config.Balancer.forService(service)}
 	return worse(c.applyAll(ctx, provisioned, template.objects(gateway, p.listeners), gateway), unshared)
 }

@@ -143,7 +143,11 @@ func (c *Provisioner) withdrawSecrets(ctx context.Context, resource schema.Group
 		return nil
 	}
 	if gateway := c.gatewayOfRole(role.GetName()); gateway != nil {
-		if p, err := c.planFor(gateway); err != nil || p.frozen || len(p.secrets[role.GetNamespace()]) > 0 {
+		p, err := c.planFor(gateway)
+		if p.istiod {
+			err = c.awaitIstiod(ctx, gateway)
+		}
+		if err != nil || p.frozen || len(p.secrets[role.GetNamespace()]) > 0 {
 			return err
 		}
 	}

@@ -136,7 +136,7 @@ func (t Template) pod(account string, selector object, infrastructure *gatewayv1
 	apart := object{"topologyKey": "kubernetes.io/hostname", "labelSelector": object{"matchLabels": selector}, "matchLabelKeys": []any{"pod-template-hash"}}
 	return object{
 		"metadata": object{
-			"labels":      stringMap(infrastructure.Labels, selector, object{"isthmus.dev/inject": "enabled"}),
+			"labels":      stringMap(infrastructure.Labels, selector, object{"isthmus.dev/inject": "enabled", "sidecar.istio.io/inject": "false"}),
 			"annotations": stringMap(infrastructure.Annotations, object{"inject.istio.io/templates": "gateway", annotationImage: t.Image}),
 		},
 		"spec": object{
