@@ -134,6 +134,9 @@ func (s *Seen) called(e *drawn, k ends, c *side) {
 	if c.routed && (len(c.servers) == 0 || k.destination.Value().cluster != s.Window.Self) {
 		e.Servers = nil // other clusters and older agents report these calls under the requested service
 	}
+	if len(c.servers) == 0 && c.unproxied > 0 && c.unproxied == e.callers.Number {
+		e.Servers = nil
+	}
 	early := uint64(0)
 	for _, of := range c.servers {
 		e.MTLS = cmp.Or(e.MTLS, of.mtls())
@@ -147,7 +150,7 @@ func (s *Seen) called(e *drawn, k ends, c *side) {
 		}
 	}
 	if e.Servers != nil {
-		attempts, received := e.Callers.Attempts-c.late, e.Servers.Number+early
+		attempts, received := e.Callers.Attempts-c.late, e.Servers.Number+early+c.unproxied
 		e.Lost = new(attempts - min(attempts, received))
 	}
 }

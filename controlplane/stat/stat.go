@@ -9,6 +9,7 @@ import (
 	"cmp"
 	"iter"
 	"math"
+	"strings"
 	"time"
 	"unique"
 
@@ -126,6 +127,7 @@ func (c *Calls) Failing() bool { return float64(c.Errors) > Tolerated*float64(c.
 type side struct {
 	counted             sparse.Numbers // [Calls]: of a large federation there are tens of thousands of sides
 	early, late         uint64         // see [telemetry.Row]
+	unproxied           uint64         // calls that a pod without our proxy has served
 	from                mesh.ClusterName
 	told                bool   // by another cluster
 	routed              bool   // some calls asked for another service, see [andBackends]
@@ -182,6 +184,9 @@ func fold(rows iter.Seq[*telemetry.Row], self mesh.ClusterName, level Level) (ca
 			calls.Errors = number
 		}
 		one.add(&calls)
+		if !one.told && unproxied(&r.Series) {
+			one.unproxied += number
+		}
 		one.early, one.late = one.early+r.Early, one.late+r.Late
 		if level == ByWorkload {
 			one.source, one.destination = cmp.Or(one.source, r.Source.Principal), cmp.Or(one.destination, r.Destination.Principal)
@@ -197,6 +202,20 @@ func fold(rows iter.Seq[*telemetry.Row], self mesh.ClusterName, level Level) (ca
 		}
 	}
 	return callers, servers, also
+}
+
+// unproxied reports whether a client's calls reached a pod of its cluster that does not report them. Such a pod presents a
+// certificate of Istio's trust domain, or responds without any.
+func unproxied(s *traffic.Series) bool {
+	if s.Reporter != traffic.Source || s.Destination.Cluster != s.Source.Cluster || s.Source.Principal == "" {
+		return false
+	}
+	if s.Destination.Principal == "" {
+		return !s.Failed() || s.Code != 0 && s.Flags == ""
+	}
+	ours, _, _ := strings.Cut(s.Source.Principal, "/")
+	theirs, _, _ := strings.Cut(s.Destination.Principal, "/")
+	return ours != theirs
 }
 
 var noService = unique.Make(Service{})

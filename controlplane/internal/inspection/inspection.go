@@ -18,6 +18,7 @@ import (
 	"isthmus.dev/isthmus/config"
 	"isthmus.dev/isthmus/controlplane/analyze"
 	"isthmus.dev/isthmus/controlplane/explain"
+	"isthmus.dev/isthmus/controlplane/internal/istiopeers"
 	"isthmus.dev/isthmus/controlplane/telemetry"
 	"isthmus.dev/isthmus/controlplane/translate/build"
 	"isthmus.dev/isthmus/controlplane/world"
@@ -193,8 +194,12 @@ func (r *report) portModes() []*inspectadmin.PortMode {
 	}
 	for _, w := range r.instances {
 		if w.Bare {
+			mode := "none"
+			if istiopeers.Is(w) {
+				mode = istiopeers.Key
+			}
 			for _, port := range servedPorts(r.mesh.Snapshot, w, &r.name) {
-				modes[portMode{port, "none"}] = true
+				modes[portMode{port, mode}] = true
 			}
 		}
 	}

@@ -11,6 +11,7 @@ import (
 	"isthmus.dev/isthmus/api/admin"
 	"isthmus.dev/isthmus/config"
 	"isthmus.dev/isthmus/controlplane/analyze"
+	"isthmus.dev/isthmus/controlplane/internal/istiopeers"
 	"isthmus.dev/isthmus/controlplane/translate/build"
 	"isthmus.dev/isthmus/controlplane/world"
 	"isthmus.dev/isthmus/internal/hint"
@@ -62,6 +63,8 @@ func workloadSummary(z *analyze.Analyzer, w *mesh.Workload, online map[string]bo
 	}
 	if !w.Bare {
 		out.Proxy = string(w.Kind())
+	} else if istiopeers.Is(w) {
+		out.Proxy = istiopeers.Key
 	}
 	if w.Address.IsValid() {
 		out.Address = w.Address.String()

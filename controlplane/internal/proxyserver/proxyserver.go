@@ -249,6 +249,7 @@ func (i identityServer) Issue(ctx context.Context, r *workload.IssueRequest) (*w
 type counts struct{ server *Server }
 
 func (c counts) Add(now time.Time, from mesh.ClusterName, series traffic.Series, n traffic.Counts) {
+	series.Source = withIstioNamed(series.Source, c.server.config.State.Snapshot().Identity)
 	c.server.leader().Add(now, from, series, n)
 }
 

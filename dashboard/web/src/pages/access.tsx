@@ -54,7 +54,7 @@ export function AccessPage({ data: a }: { data: Access }) {
     <>
       <p class="facts">
         <Link to={{ page: 'service', namespace, name }}>← {t('service')}</Link>
-        {a.ports.map((p) => <span key={p.port + p.mode}>{t('portNumber', { port: String(p.port) })} <b class={'level ' + (p.mode === 'strict' ? 'ok' : 'warning')}>{p.mode === 'none' ? t('noSidecar') : p.mode.toUpperCase()}</b></span>)}
+        {a.ports.map((p) => <span key={p.port + p.mode}>{t('portNumber', { port: String(p.port) })} <b class={'level ' + (p.mode === 'strict' ? 'ok' : p.mode === 'istio' ? '' : 'warning')}>{p.mode === 'none' ? t('noSidecar') : p.mode === 'istio' ? t('proxyIstio') : p.mode.toUpperCase()}</b></span>)}
       </p>
       {plaintext && <p class="banner" role="status">{t('plaintextServed', { count: whole(plaintext.served, l) })}</p>}
       <h2>{t('observedClients')}</h2>

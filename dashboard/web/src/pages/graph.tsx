@@ -61,6 +61,7 @@ const labelOf = (n: Node) => n.name || t(n.kind === 'clients' ? 'clientsNode' : 
 function noteOf(n: Node): string {
   const notes: Partial<Record<Node['kind'], Key>> = { clients: 'namesHidden', unserved: 'nobody', external: 'outside' }
   if (n.name === redacted) return ''
+  if (n.kind === 'workload' && n.name.endsWith('.istio')) return t('proxyIstio')
   const note = notes[n.kind] ?? (hidden(n) ? 'hiddenNode' : undefined)
   return note ? t(note) : ''
 }

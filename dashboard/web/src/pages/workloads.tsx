@@ -19,12 +19,12 @@ export function InspectionPage() {
   }
 }
 
-const proxies: Record<string, Key> = { sidecar: 'proxySidecar', ingress: 'clientGateway', edge: 'clientEdge' }
+const proxies: Record<string, Key> = { sidecar: 'proxySidecar', ingress: 'clientGateway', edge: 'clientEdge', istio: 'proxyIstio' }
 const platform = (w: WorkloadSummary) => t(w.kind === 'Pod' ? 'kindPod' : 'kindMachine')
 const proxyName = (w: WorkloadSummary) => t(proxies[w.proxy] ?? 'noSidecar')
 
 function Proxy({ of: w }: { of: WorkloadSummary }) {
-  return <span><span class={w.proxy ? '' : 'level warning'}>{proxyName(w)}</span>{w.proxy && !w.connected && <span class="bad"> {t('notConnected')}</span>}</span>
+  return <span><span class={w.proxy ? '' : 'level warning'}>{proxyName(w)}</span>{w.proxy && w.proxy !== 'istio' && !w.connected && <span class="bad"> {t('notConnected')}</span>}</span>
 }
 
 function Ready({ of: w }: { of: WorkloadSummary }) {
