@@ -108,7 +108,7 @@ func check(c *cobra.Command, g *cli.Globals, open client.Opener, canary bool) er
 		}
 	}
 	if trials {
-		checks, err := checkKubernetes(c.Context(), g, open, err == nil, canary)
+		checks, err := checkKubernetes(c.Context(), g, open, doc.Checks, err == nil, canary)
 		if err != nil {
 			return err
 		}

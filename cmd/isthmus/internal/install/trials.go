@@ -21,7 +21,8 @@ import (
 const inspectionTimeout = 5 * time.Second
 
 // checkKubernetes returns the checks that run with the user's credentials. It tries pods only if the control plane is serving.
-func checkKubernetes(ctx context.Context, g *cli.Globals, open client.Opener, serving, canary bool) ([]health.Check, error) {
+// It completes those of the control plane in place.
+func checkKubernetes(ctx context.Context, g *cli.Globals, open client.Opener, others []report.Check, serving, canary bool) ([]health.Check, error) {
 	platform, err := open(g.Kubernetes)
 	if err != nil {
 		return nil, err
@@ -33,7 +34,9 @@ func checkKubernetes(ctx context.Context, g *cli.Globals, open client.Opener, se
 	if len(documents) > 0 || serving { // otherwise the cluster is unreachable, or has no Isthmus
 		comparing, cancel := context.WithTimeout(ctx, g.Timeout)
 		defer cancel()
-		checks = append(checks, compareIstio(comparing, g, platform, founding{}).checks()...)
+		istio := compareIstio(comparing, g, platform, founding{})
+		completeIstioChain(others, istio.Configuration)
+		checks = append(checks, istio.checks()...)
 		checks = append(checks, checkExposure(comparing, platform)...)
 		checks = append(checks, checkInjectors(comparing, platform)...)
 	}
