@@ -63,6 +63,7 @@ func TestValidatingWebhookScope(t *testing.T) {
 		{"warnings only", "validation.mode=warn", istio, "authorizationpolicies", meshed, "/validate/warn"},
 		{"values of an earlier release", "validation=null", istio, "authorizationpolicies", meshed, "/validate"},
 		{"next to Istio, in its namespace", besideIstio, istio, "authorizationpolicies", labels.Set{"istio-injection": "enabled"}, "/validate/warn"},
+		{"next to Istio, in our revision", besideIstio, istio, "authorizationpolicies", labels.Set{"istio.io/rev": "isthmus"}, "/validate"},
 		{"next to Istio, in ours", besideIstio, istio, "authorizationpolicies", meshed, "/validate"},
 		{"next to Istio, in the root namespace", besideIstio, istio, "authorizationpolicies", system, "/validate"},
 		{"next to Istio, our own API", besideIstio, "isthmus.dev", "ratelimits", nil, "/validate"},

@@ -238,8 +238,8 @@ controlPlane:
 # Sidecar injection. The label `isthmus.dev/inject=enabled` always enables it.
 injection:
   # Also inject for Istio's labels: `istio-injection`, `istio.io/rev` and `sidecar.istio.io/inject`.
-  # Set it to false if Istio runs in the same cluster. With false, Isthmus rejects invalid Istio objects only in isthmus-system and in namespaces
-  # labelled `isthmus.dev/inject=enabled`.
+  # Set it to false if Istio runs in the same cluster. With false, Isthmus acts as the revision `istio.io/rev=isthmus`, and rejects invalid
+  # Istio objects only in isthmus-system and in namespaces with that label or `isthmus.dev/inject=enabled`.
   # @optional
   istioLabel: true
   # How long a sidecar waits for requests in flight at shutdown, such as `45s`. Empty means 30s. A pod's `proxy.istio.io/config`

@@ -51,10 +51,12 @@ var portTables = []struct {
 		{"15000 15099", "none", "The range that a Sidecar resource's `ingress` listeners cannot use."},
 	}},
 	{"## Sidecar injection labels\n\nIsthmus's own label is [`isthmus.dev/inject`](#isthmus-settings). Istio's labels apply only while the Helm value `injection.istioLabel` is true.\n" +
+		"Otherwise Isthmus acts as the Istio revision `isthmus`: only `istio.io/rev=isthmus` turns injection on, a namespace's revision precedes its pods', and Istio's opt-outs apply to those pods.\n" +
+		"A gateway with Istio's fixed image, as istioctl installs it, gets our proxy if its pods are labelled `isthmus.dev/inject=enabled`.\n" +
 		"Pods in `kube-system` and `isthmus-system`, and pods with `hostNetwork` or another mesh's proxy, never get a sidecar.", "Label | On | Effect", [][3]string{
 		{"istio-injection", "Namespace", "`enabled` turns injection on, unless the namespace has `isthmus.dev/inject`."},
 		{"istio.io/rev", "Namespace, Pod", "Any value turns injection on, unless the namespace has the label `isthmus.dev/inject` or `istio-injection`."},
-		{"sidecar.istio.io/inject", "Pod", "`true` turns injection on, unless the namespace has the label `isthmus.dev/inject` or `istio-injection`. `false`, as a label or an annotation, turns injection off unless the pod is labelled `isthmus.dev/inject=enabled`."},
+		{"sidecar.istio.io/inject", "Pod", "`true` turns injection on, unless the namespace has the label `isthmus.dev/inject` or `istio-injection`. `false`, as a label or else as an annotation, turns injection off unless the pod is labelled `isthmus.dev/inject=enabled`."},
 		{"istio.io/use-waypoint istio.io/use-waypoint-namespace", "Namespace, Service, Pod",
 			"Read only to find the pods of an [unenforced guard](../security.md#unenforced-guards)."},
 		{"istio.io/dataplane-mode", "Namespace, Pod", "`ambient` leaves pods to Istio. `none` on a pod overrides its namespace."},

@@ -91,13 +91,15 @@ func TestMutualTLSWithIstio(t *testing.T) {
 			want = "plain "
 		}
 		eventuallyReturns(t, want, func() (string, error) { return fromIstio(good, "cluster.local", port) })
-		if port != 8002 { // that port's protocol is unknown without a ClientHello in time
-			eventuallyReturns(t, want, func() (string, error) {
-				late = time.Second
-				defer func() { late = 0 }()
-				return fromIstio(good, "cluster.local", port)
-			})
+		if port == 8002 { // without a ClientHello in time, that port is TCP
+			want = "plain "
 		}
+		late = time.Second
+		eventuallyReturns(t, want, func() (string, error) { return fromIstio(good, "cluster.local", port) })
+		if got, err := fromIstio(ca.issue(t, "cluster.local", "other"), "cluster.local", port); err == nil {
+			t.Errorf("port %d serves Istio's late client with another account: %q", port, got)
+		}
+		late = 0
 		for _, c := range []struct {
 			why, zone string
 			pair      []byte
@@ -116,6 +118,24 @@ func TestMutualTLSWithIstio(t *testing.T) {
 	if status, message := d.checked(t, "east", "istio-trust"); status != "ok" {
 		t.Errorf("check istio-trust: %s %s", status, message)
 	}
+	if status, message := d.checked(t, "east", "istio-chain"); status != "warn" {
+		t.Errorf("check istio-chain, with a root that Istio has not certified: %s %s", status, message)
+	}
+	eventually(t, time.Minute, func() string {
+		if edges := fmt.Sprint(d.isthmus(t, "east", "edges", "-n", "shop", "--window", "5m")); !strings.Contains(edges, "shop/good.istio") {
+			return "Istio's client is not named:\n" + edges
+		}
+		return ""
+	})
+	d.apply(t, "east", `{apiVersion: security.istio.io/v1, kind: AuthorizationPolicy, metadata: {name: no-get, namespace: shop},
+  spec: {action: DENY, rules: [{to: [{operation: {ports: ["8002"], methods: [GET]}}]}]}}`)
+	late = time.Second
+	eventuallyReturns(t, "403 Forbidden", func() (string, error) {
+		_, err := fromIstio(good, "cluster.local", 8002)
+		return fmt.Sprint(err), nil
+	})
+	late = 0
+	d.isthmus(t, "east", "delete", "authorizationpolicy", "no-get", "-n", "shop")
 
 	for why, spec := range map[string]string{"a member's domain": "{trustIstio: {" + own + ": [" + string(roots) + "]}}", "no setting": "{}"} {
 		d.apply(t, "east", fmt.Sprintf(istioSettings, spec))
