@@ -114,7 +114,7 @@ func runMake(t *testing.T, args ...string) string {
 
 func TestEveryTestBelongsToAStage(t *testing.T) {
 	stages := strings.Fields(runMake(t, "list-stages"))
-	selections := parseSelections(runMake(t, append([]string{"--dry-run"}, stages...)...))
+	selections := parseSelections(runMake(t, append([]string{"--dry-run", "test-istio"}, stages...)...))
 	for _, test := range declaredTests(t) {
 		if test.module == "hack/kube/conformance" { // TestMCSConformance runs it
 			continue

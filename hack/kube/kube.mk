@@ -23,7 +23,7 @@ KUBE_CHECKS = $(IN_LAB) go test ./checks -vet=off -v -count=1 -timeout 90m
 
 # test-kube takes hours. Each of its parts starts its own lab, and is a stage that test-all can repeat.
 KUBE_STAGES := test-kube-lab test-kube-install test-kube-guides test-kube-mesh test-kube-gateways test-kube-faults test-kube-upgrade \
-	test-kube-restrictive conformance-mcs conformance-gateway-api
+	test-kube-restrictive conformance-mcs conformance-gateway-api conformance-istio
 # The names of each part's tests. test-kube-mesh runs those that are not listed.
 TESTS_lab := Webhooks|CustomResourceServerSideApply|ClusterSetName|OverlapAndLink|NodeKilled|APIServerStopped|SecondLabKilledAndReaped
 TESTS_lab := $(TESTS_lab)|ThreeClustersTwice|UpInterrupted|SmallDisk|Refuses|Services|ExecLogsPortForward|Probes|InitContainerRedirects
@@ -49,7 +49,7 @@ test-kube-install test-kube-guides test-kube-gateways test-kube-faults test-kube
 	$(KUBE_CHECKS) -run '^Test($(TESTS_$(@:test-kube-%=%)))$$'
 
 test-kube-mesh:
-	$(KUBE_CHECKS) -skip '^Test($(TESTS_listed)|Restrictive.*|.*Conformance|Soak)$$'
+	$(KUBE_CHECKS) -skip '^Test($(TESTS_listed)|Restrictive.*|.*Conformance|RealIstio.*|Soak)$$'
 
 test-kube-restrictive:
 	$(KUBE_CHECKS) -run '^TestRestrictive' -clusters 2 -restrictive
@@ -59,6 +59,23 @@ conformance-mcs:
 
 conformance-gateway-api:
 	$(KUBE_CHECKS) -run '^TestGatewayAPIConformance$$' -clusters 1
+
+conformance-istio:
+	$(KUBE_CHECKS) -short -run '^TestIstioConformance$$' -clusters 1 -nodes 1
+
+ISTIO_FILES := bin/pilot-discovery bin/pilot-agent envoy_bootstrap_tmpl.json charts/base charts/istiod charts/gateway
+COMBINATIONS ?= 5m
+ISTIO_CHECKS = export ISTIO=$(abspath $(ISTIO)) && $(KUBE_CHECKS) -short -nodes 1
+
+.PHONY: test-istio istio-files
+istio-files:
+	@for file in $(ISTIO_FILES); do [ -n "$(ISTIO)" ] && [ -e "$(ISTIO)/$$file" ] || { \
+		echo "test-istio: error: ISTIO=$(ISTIO) is not a directory with $$file" >&2; \
+		echo "test-istio: hint: set ISTIO to a directory with Istio's $(ISTIO_FILES); see hack/kube/README.md" >&2; exit 1; }; done
+
+test-istio: istio-files kube-build build ## compare with the real Istio in the directory ISTIO, and move from it (root)
+	$(ISTIO_CHECKS) -clusters 2 -run '^TestRealIstioComparison$$' -combinations $(COMBINATIONS)
+	$(ISTIO_CHECKS) -clusters 2 -run '^TestRealIstio' -skip '^TestRealIstioComparison$$'
 
 SOAK ?= 1h
 

@@ -40,6 +40,9 @@ const patience = 2 * time.Minute
 // labName is that of the lab most tests share. With different values of KUBELAB_NAME, two runs can share a machine.
 var labName = cmp.Or(os.Getenv("KUBELAB_NAME"), "checks")
 
+// keepLab leaves the shared lab running, and uses it as it is if it runs already.
+var keepLab = os.Getenv("KUBELAB_KEEP") != ""
+
 // A smaller lab starts sooner. It serves when -run selects only tests that need no more.
 var (
 	clusterCount = flag.String("clusters", "3", "number of clusters in the shared lab")
@@ -73,6 +76,14 @@ func run(m *testing.M) (code int, err error) {
 	if flag.Lookup("test.run").Value.String() == "^$" {
 		return m.Run(), nil // benchmarks make labs of their own
 	}
+	if keepLab {
+		if s, err := labStatus(); err == nil && len(s.Clusters) > 0 {
+			if clusters, err = connect(labName, s); err != nil {
+				return 1, err
+			}
+			return m.Run(), nil
+		}
+	}
 	before, err := inventory()
 	if err != nil {
 		return 1, err
@@ -86,6 +97,9 @@ func run(m *testing.M) (code int, err error) {
 		return 1, errors.Join(err, down(labName))
 	}
 	defer func() {
+		if keepLab {
+			return
+		}
 		last := latest()
 		if err = errors.Join(err, down(labName)); err == nil {
 			err = compare(labName, before, owned, last)
@@ -131,6 +145,15 @@ func kubelab(args ...string) (string, error) {
 func up(name string, args ...string) (keeper.Status, error) {
 	var s keeper.Status
 	out, err := kubelab(append([]string{"up", "--name", name, "-o", "json", "--source", ".."}, args...)...)
+	if err != nil {
+		return s, err
+	}
+	return s, json.Unmarshal([]byte(out), &s)
+}
+
+func labStatus() (keeper.Status, error) {
+	var s keeper.Status
+	out, err := kubelab("status", "--name", labName, "-o", "json")
 	if err != nil {
 		return s, err
 	}

@@ -1,0 +1,118 @@
+package checks
+
+import (
+	"errors"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"slices"
+	"testing"
+
+	imagebuild "isthmus.dev/isthmus/hack/images"
+	"isthmus.dev/isthmus/hack/kube/bins"
+)
+
+// istioFile returns a path in the directory ISTIO, which hack/kube/README.md describes.
+func istioFile(t testing.TB, name string) string {
+	t.Helper()
+	path := filepath.Join(os.Getenv("ISTIO"), name)
+	if _, err := os.Stat(path); err != nil || !filepath.IsAbs(path) {
+		t.Fatalf("ISTIO must be the absolute path of a directory with %s; see hack/kube/README.md", name)
+	}
+	return path
+}
+
+// istiodValues fit Istio to the lab. Stock Envoy lacks Istio's telemetry, metadata exchange and ALPN filters.
+// Without CLOUD_PLATFORM, pilot-agent queries the clouds' metadata servers.
+var istiodValues = []string{
+	"--set", "global.hub=isthmus.local,global.tag=istio,global.imagePullPolicy=Never,global.nativeNftables=true",
+	"--set", "autoscaleEnabled=false,resources.requests.cpu=100m,resources.requests.memory=128Mi",
+	"--set", "global.proxy.resources.requests.cpu=20m,meshConfig.defaultConfig.concurrency=1,telemetry.enabled=false",
+	"--set-string", "env.PILOT_ENABLE_METADATA_EXCHANGE=false,env.PILOT_ENABLE_ALPN_FILTER=false",
+	"--set-string", "env.CLOUD_PLATFORM=none,meshConfig.defaultConfig.proxyMetadata.CLOUD_PLATFORM=none",
+}
+
+// realIstio installs the releases istio-base and istiod until the test ends. The arguments are Helm's, for istiod.
+func (c *cluster) realIstio(t testing.TB, args ...string) {
+	t.Helper()
+	c.loadIstioImages(t)
+	c.istioChart(t, "istio-system", "istio-base", "base", "--take-ownership")
+	c.istioChart(t, "istio-system", "istiod", "istiod", slices.Concat(istiodValues, args)...)
+}
+
+// istioGateway installs a release of the chart gateway until the test ends.
+func (c *cluster) istioGateway(t testing.TB, namespace, release string, args ...string) {
+	t.Helper()
+	values := []string{"--set", "autoscaling.enabled=false,resources.requests.cpu=20m,imagePullPolicy=Never"}
+	c.istioChart(t, namespace, release, "gateway", append(values, args...)...)
+}
+
+func (c *cluster) istioChart(t testing.TB, namespace, release, chart string, args ...string) {
+	t.Helper()
+	if !keepLab {
+		t.Cleanup(func() { c.helm(t, "uninstall", "--namespace", namespace, release, "--ignore-not-found") })
+	}
+	install := []string{"upgrade", "--install", "--create-namespace", "--wait", "--namespace", namespace}
+	c.helm(t, slices.Concat(install, []string{release, istioFile(t, "charts/"+chart)}, args)...)
+}
+
+// loadIstioImages wraps Istio's programs, and our Envoy, in images with the names that the charts expect.
+func (c *cluster) loadIstioImages(t testing.TB) {
+	t.Helper()
+	pilot, err := imagebuild.Program(istioFile(t, "bin/pilot-discovery"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	pilot.Name, pilot.User = "isthmus.local/pilot:istio", "1337:1337"
+	c.loadImage(t, pilot)
+
+	proxy := makeImage(t, "tools")
+	proxy.Name, proxy.Entrypoint, proxy.Cmd = "isthmus.local/proxyv2:istio", []string{"/usr/bin/pilot-agent"}, nil
+	proxy.Env = append(slices.Clone(proxy.Env), "CLOUD_PLATFORM=none")
+	if err := errors.Join(
+		proxy.Files.AddFile("usr/bin/pilot-agent", istioFile(t, "bin/pilot-agent"), 0o755),
+		proxy.Files.AddFile("usr/local/bin/envoy", inRepository(t, ".tools/envoy"), 0o755),
+		proxy.Files.AddFile("var/lib/istio/envoy/envoy_bootstrap_tmpl.json", istioFile(t, "envoy_bootstrap_tmpl.json"), 0o644),
+		proxy.Files.AddCABundle(filepath.Join(imageWork(t), "packages")),
+	); err != nil {
+		t.Fatal(err)
+	}
+	c.loadImage(t, proxy)
+}
+
+func istioVersion(t testing.TB) string {
+	t.Helper()
+	program := istioFile(t, "bin/pilot-discovery")
+	return output(t, exec.Command(os.Getenv("KUBELAB"), "exec", "--name", labName, "link", "--", program, "version", "--short"))
+}
+
+// imageWork is the directory in which recipes leave their programs and packages.
+func imageWork(t testing.TB) string {
+	t.Helper()
+	cache, err := bins.CacheDir()
+	if err != nil {
+		t.Fatal(err)
+	}
+	return filepath.Join(cache, "images")
+}
+
+func makeImage(t testing.TB, recipe string) imagebuild.Image {
+	t.Helper()
+	image, err := imagebuild.Make(recipe, inRepository(t, "hack/images"), imageWork(t))
+	if err != nil {
+		t.Fatal(err)
+	}
+	return image
+}
+
+func (c *cluster) loadImage(t testing.TB, image imagebuild.Image) {
+	t.Helper()
+	file := filepath.Join(t.TempDir(), "image.tar")
+	defer os.Remove(file)
+	if err := image.WriteFile(file); err != nil {
+		t.Fatal(err)
+	}
+	if _, err := kubelab("load-image", "--name", c.lab, c.Name, file); err != nil {
+		t.Fatal(err)
+	}
+}
