@@ -156,7 +156,7 @@ func (a *Agent) wire() error {
 		Kind: cfg.Kind, StateDir: cfg.StateDir, Identity: a.identity, Envoy: a.envoy, Suspects: a.suspects, Secrets: a.wireSecrets(state), Log: cfg.Log,
 		PortOffset: cfg.PortOffset, Demand: a.wireLoader(), Names: cfg.Names, Subscribers: []func(xds.State){updateIPv6, a.updateExternal, a.application.SetBundles, a.telemetry.Apply},
 		DeadPorts: a.deadPorts, Loopback: a.wireLoopback(), Uplink: link, Families: a.families, Tunnels: a.tunnels,
-		Upstreams: upstreamlimit.New(a.envoy.Spare),
+		Upstreams: upstreamlimit.New(a.envoy.Spare), SecretAPI: a.secretAPI(),
 	})
 	a.health = health.New(health.Config{
 		Kind: cfg.Kind, Probe: cfg.Probe, Kubelet: cfg.Kubelet != "", Envoy: a.envoy.Admin, XDS: a.xds, Loads: a.loader, InUse: a.application.InUse, Log: cfg.Log,
@@ -179,7 +179,7 @@ func (a *Agent) wire() error {
 	a.metrics = &telemetry.MetricsServer{
 		Address: cfg.Metrics, Application: cfg.Application, Envoy: a.envoy.Admin, Traffic: a.telemetry.Families, Log: cfg.Log,
 		Started: time.Now(), Connected: a.xds.Connected, Expiry: a.identity.Expiry, Configured: a.xds.PublishedAt, Suspects: a.suspects.Suspects,
-		Loads: a.loader.Stats,
+		Loads: a.loader.Stats, Ready: a.health.Serving,
 	}
 	return nil
 }

@@ -27,3 +27,11 @@ func (a *Agent) followSecrets(ctx context.Context) error {
 	}
 	return a.secrets.Run(ctx)
 }
+
+// secretAPI returns [xdsproxy.Config.SecretAPI].
+func (a *Agent) secretAPI() func() secretwatch.API {
+	if a.cfg.Kind != mesh.Sidecar || a.cfg.Projected == "" {
+		return nil
+	}
+	return func() secretwatch.API { return secretwatch.InCluster(a.cfg.Namespace) }
+}

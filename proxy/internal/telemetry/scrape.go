@@ -46,6 +46,8 @@ type MetricsServer struct {
 	Suspects    func() int       // peers that the agent steers requests away from
 	// Loads returns the hosts loaded on demand, and the failures to load one.
 	Loads func() (hosts, failures int)
+	// Ready returns why the proxy cannot carry traffic, or nil.
+	Ready func(context.Context) error
 	Log   *slog.Logger
 }
 
@@ -88,6 +90,7 @@ func (s *MetricsServer) Serve(ctx context.Context, l net.Listener) error {
 	mux := http.NewServeMux()
 	mux.HandleFunc("GET /metrics", page)
 	mux.HandleFunc("GET /stats/prometheus", page)
+	s.registerLifecycle(mux)
 	server := httpserver.Config{Handler: mux, WriteTimeout: scrapeLate + 5*time.Second, IdleTimeout: 90 * time.Second, MaxHeaderBytes: 16 << 10, Tune: connlimit.Track, Log: s.Log}
 	if err := httpserver.Serve(ctx, l, server); err != nil {
 		return fmt.Errorf("serve %s: %w", s.Address, err)

@@ -23,7 +23,7 @@ import (
 // filePollInterval is the time between two reads of the certificate files in use.
 const filePollInterval = 5 * time.Second
 
-// fileSecrets serves the certificate files that DestinationRules name. It is owned by the Proxy's goroutine.
+// fileSecrets serves the certificate files and Kubernetes Secrets that DestinationRules name. It is owned by the Proxy's goroutine.
 //
 // Most proxies that receive such a cluster do not have its files. Withholding the secret is not enough: Envoy would delay other
 // clusters while it waits, and would keep a secret whose file was removed. So Envoy gets a variant of the cluster that needs
@@ -32,6 +32,7 @@ type fileSecrets struct {
 	root     string // of the file system
 	interval time.Duration
 	log      *slog.Logger
+	kube     kubeSecrets
 
 	scanned  xds.State              // the configuration that clusters reflects
 	clusters map[string]fileCluster // those that use files, by name
@@ -47,7 +48,7 @@ type fileCluster struct {
 // fileSecret is the result of reading the files of one secret.
 type fileSecret struct {
 	resource xds.Resource
-	failure  string // empty if resource is valid
+	failure  string // empty if resource is valid, or is still being read
 }
 
 func newFileSecrets(log *slog.Logger) *fileSecrets {
@@ -69,7 +70,7 @@ func (f *fileSecrets) apply(state xds.State) xds.State {
 		}
 	}
 	for _, s := range f.secrets {
-		if s.failure == "" {
+		if s.resource.Version != "" {
 			secrets = append(secrets, s.resource)
 		}
 	}
@@ -106,28 +107,29 @@ func (f *fileSecrets) scan(state xds.State) {
 		}
 	}
 	f.secrets = used
+	f.kube.want(maps.Keys(used))
 }
 
 // reload reads all files in use again, and reports whether Envoy needs an update.
 func (f *fileSecrets) reload() (changed bool) {
 	for name, before := range f.secrets {
 		f.secrets[name] = f.read(name)
-		changed = changed || f.secrets[name].resource.Version != before.resource.Version
+		changed = changed || f.secrets[name].resource.Version != before.resource.Version || f.secrets[name].failure != before.failure
 	}
 	return changed
 }
 
 // read reads the files of one secret, and logs a result that differs from the previous one.
 func (f *fileSecrets) read(name string) fileSecret {
-	r, err := readFileSecret(f.root, name)
+	r, err := f.load(name)
 	before := f.secrets[name]
 	if err != nil && before.resource.Version != "" { // a rotation may have come between the certificate and the key
-		r, err = readFileSecret(f.root, name)
+		r, err = f.load(name)
 	}
 	if err != nil {
 		if err.Error() != before.failure {
 			users := slices.DeleteFunc(slices.Sorted(maps.Keys(f.clusters)), func(c string) bool { return !slices.Contains(f.clusters[c].secrets, name) })
-			f.log.Warn("cannot use a certificate file of a DestinationRule; connections to its host fail", "resources", users, "err", err)
+			f.log.Warn("cannot use a certificate file or Secret of a DestinationRule; connections to its host fail", "resources", users, "err", err)
 		}
 		return fileSecret{failure: err.Error()}
 	}
@@ -135,6 +137,13 @@ func (f *fileSecrets) read(name string) fileSecret {
 		f.log.Info("loaded certificate files", "secret", name)
 	}
 	return fileSecret{resource: r}
+}
+
+func (f *fileSecrets) load(name string) (xds.Resource, error) {
+	if kubernetesNames(name) != nil {
+		return f.kube.resource(name)
+	}
+	return readFileSecret(f.root, name)
 }
 
 // newFileCluster finds the file secrets of a cluster and builds both of its variants.

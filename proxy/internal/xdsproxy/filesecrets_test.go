@@ -39,6 +39,7 @@ import (
 	"isthmus.dev/isthmus/mesh"
 	"isthmus.dev/isthmus/proxy/bootstrap"
 	"isthmus.dev/isthmus/proxy/internal/proxytest"
+	"isthmus.dev/isthmus/rule"
 	"isthmus.dev/isthmus/xds"
 	"isthmus.dev/isthmus/xds/stream"
 )
@@ -68,7 +69,7 @@ spec: {hosts: [%[1]s.example.com], resolution: STATIC, ports: [{number: 80, name
 apiVersion: networking.istio.io/v1
 kind: DestinationRule
 metadata: {name: %[1]s}
-spec: {host: %[1]s.example.com, trafficPolicy: {%[2]s}}
+spec: {host: %[1]s.example.com, workloadSelector: {matchLabels: {app: web}}, trafficPolicy: {%[2]s}}
 `, name, policy)}}, "shop")
 		if config.HasError(findings) {
 			t.Fatal(findings)
@@ -78,7 +79,9 @@ spec: {host: %[1]s.example.com, trafficPolicy: {%[2]s}}
 		}
 		vips[mesh.Host(name+".example.com")], vip = vip, vip.Next()
 	}
-	updates = append(updates, mesh.SetVIPs{VIPs: vips}, mesh.SetWorkload{Workload: &mesh.Workload{Name: mesh.WorkloadName{Namespace: "shop", Name: "web"}, Address: netip.MustParseAddr("10.0.0.1")}})
+	updates = append(updates, mesh.SetVIPs{VIPs: vips}, mesh.SetWorkload{Workload: &mesh.Workload{Name: mesh.WorkloadName{Namespace: "shop", Name: "web"}, Labels: map[string]string{"app": "web"}, Address: netip.MustParseAddr("10.0.0.1")}})
+	settings := mesh.ObjectName{Kind: config.KindMeshSettings, Namespace: mesh.SystemNamespace, Name: config.MeshSettingsName}
+	updates = append(updates, mesh.SetObject{Name: settings, Value: &rule.Object{Name: settings, Mesh: &rule.Mesh{Open: true}}}) // Kubernetes
 	plan := build.From(world.Folded{}.Apply(updates...).Snapshot(), translate.Options{})
 	all, _ := plan.For(mesh.ProxyID{Kind: mesh.Sidecar, Namespace: "shop", Instance: "web"}, build.Own{})
 	for name := range policies {

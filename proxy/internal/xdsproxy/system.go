@@ -19,7 +19,9 @@ var systemFiles = certfile.SystemBundles()
 
 // systemRoots has the authorities that this pod's system trusts. Where it has none Envoy refuses the secret, by the name of the first
 // file, and with it every such server.
-func systemRoots() (xds.Resource, error) {
+func systemRoots() (xds.Resource, error) { return systemRootsAs(systemSecret) }
+
+func systemRootsAs(name string) (xds.Resource, error) {
 	files := slices.Clone(systemFiles)
 	if said := os.Getenv("SSL_CERT_FILE"); said != "" {
 		files = append([]string{said}, files...)
@@ -28,7 +30,7 @@ func systemRoots() (xds.Resource, error) {
 	if i := slices.IndexFunc(files, func(f string) bool { _, err := os.Stat(f); return err == nil }); i >= 0 {
 		file = files[i]
 	}
-	return xds.New(systemSecret, &tlsv3.Secret{Name: systemSecret, Type: &tlsv3.Secret_ValidationContext{ValidationContext: &tlsv3.CertificateValidationContext{
+	return xds.New(name, &tlsv3.Secret{Name: name, Type: &tlsv3.Secret_ValidationContext{ValidationContext: &tlsv3.CertificateValidationContext{
 		TrustedCa: &corev3.DataSource{Specifier: &corev3.DataSource_Filename{Filename: file}},
 	}}})
 }

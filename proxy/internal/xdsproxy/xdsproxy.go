@@ -21,6 +21,7 @@ import (
 	"isthmus.dev/isthmus/api/workload"
 	"isthmus.dev/isthmus/internal/bell"
 	"isthmus.dev/isthmus/internal/hint"
+	"isthmus.dev/isthmus/internal/secretwatch"
 	"isthmus.dev/isthmus/internal/uplink"
 	"isthmus.dev/isthmus/internal/xdsprobe"
 	"isthmus.dev/isthmus/mesh"
@@ -62,6 +63,8 @@ type Config struct {
 	Loopback, Tunnels, Upstreams Rewrite // may be nil
 	// Families adapts listeners and gateway addresses to the proxy's IP families. It may be nil.
 	Families Overlay
+	// SecretAPI returns where a sidecar reads the Secrets of its DestinationRules. It is nil outside Kubernetes.
+	SecretAPI func() secretwatch.API
 	// PortOffset, at most MaxPortOffset, is added to the ports of a sidecar's two listeners and of the agent's resolver.
 	PortOffset uint16
 	// Names receives the DNS name table, with all records if it is a recordServer. It may be nil.
@@ -118,6 +121,7 @@ func New(cfg Config) *Proxy {
 		moved:     movedSlots{received: map[string]bool{}, accepted: map[string]bool{}},
 		received:  map[string]bool{},
 	}
+	h.files.kube.api = cfg.SecretAPI
 	if roots, err := systemRoots(); err == nil {
 		h.system = []xds.Resource{roots}
 	} else {
@@ -184,6 +188,7 @@ func (h *Proxy) Run(ctx context.Context) error {
 func (h *Proxy) run(ctx context.Context, overlaid <-chan struct{}) error {
 	h.link.connect(ctx)
 	defer h.link.close()
+	defer h.files.kube.close()
 	var passed <-chan time.Time // nil: nothing waits for time to pass
 	var poll <-chan time.Time   // nil: no certificate file is in use
 	var demanded <-chan struct{}
@@ -219,6 +224,11 @@ func (h *Proxy) run(ctx context.Context, overlaid <-chan struct{}) error {
 			}
 		case <-poll:
 			if poll = nil; h.files.reload() {
+				h.publishKnown()
+			}
+		case e := <-h.files.kube.follow(ctx):
+			h.files.kube.record(e)
+			if h.files.reload() {
 				h.publishKnown()
 			}
 		case <-passed:
