@@ -23,7 +23,7 @@ func TestClientTLS(t *testing.T) {
 		{"a name of another kind", "api.example.com", "{mode: SIMPLE, subjectAltNames: ['spiffe://partner.example/api']}", `1 "" [spiffe://partner.example/api] false`},
 		{"files of a pod", "api.example.com", "{mode: SIMPLE, caCertificates: /etc/ca.pem}", `path "/etc/ca.pem" is not below one of /etc/certs`},
 		{"a certificate that nobody names", "api.example.com", "{mode: MUTUAL}", "mode MUTUAL requires a client certificate"},
-		{"a key for everybody", "api.example.com", "{mode: MUTUAL, credentialName: partner}", "credentialName requires a workloadSelector"},
+		{"a key for gateways", "api.example.com", "{mode: MUTUAL, credentialName: partner}", `2 "" [] false`},
 		{"a key for some", "api.example.com", "{mode: MUTUAL, credentialName: partner}}, workloadSelector: {matchLabels: {app: billing}", `2 "" [] false`},
 		{"a secret of another namespace", "api.example.com", "{mode: MUTUAL, credentialName: bank/partner}}, workloadSelector: {matchLabels: {app: billing}", "not a valid secret name; the secret must be in this namespace"},
 	} {

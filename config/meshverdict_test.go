@@ -78,7 +78,7 @@ func TestMeshConfigIsJudgedByField(t *testing.T) {
 		"{defaultConfig: {tracing: {sampling: 101}}}":             "error ISM0104 defaultConfig.tracing.sampling",
 		"{extensionProviders: [{envoyExtAuthzGrpc: {port: x}}]}":  "error ISM0104 extensionProviders[0].envoyExtAuthzGrpc.port",
 		"{extensionProviders: [{name: z, zipkin: {service: z.b, port: '9411'}}], defaultProviders: {tracing: [z]}}": "info ISM0151 " +
-			"extensionProviders[0].zipkin",
+			"extensionProviders[0].zipkin.port; info ISM0151 extensionProviders[0].zipkin.service",
 	} {
 		if _, findings := Compile(storedObject(t, KindMeshSettings, "", spec)); listFindings(findings) != want {
 			t.Errorf("%s: got %q, want %q", spec, listFindings(findings), want)
@@ -89,7 +89,7 @@ func TestMeshConfigIsJudgedByField(t *testing.T) {
 func TestManySkippedFieldsHideNoError(t *testing.T) {
 	var providers []string
 	for i := range 2 * maxOfObject {
-		providers = append(providers, fmt.Sprintf("{name: p%d, zipkin: {}}", i))
+		providers = append(providers, fmt.Sprintf("{name: p%d, datadog: {}}", i))
 	}
 	spec := "{extensionProviders: [" + strings.Join(providers, ", ") + "]"
 	if _, findings := Compile(storedObject(t, KindMeshSettings, "", spec+"}")); HasError(findings) || len(findings) >= maxOfObject {

@@ -107,6 +107,7 @@ func (a *analysis) asked(said *rule.Access) {
 	host := a.host(server.Server.Host)
 	if host != nil {
 		if _, ok := host.Port(server.Server.Port); ok {
+			a.loopbackAuthorizer(host, at)
 			return
 		}
 	} else if a.coverage.partial && a.hostAbsence(server.Server.Host) != mesh.LevelWarning {

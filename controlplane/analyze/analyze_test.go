@@ -149,7 +149,7 @@ func TestFindings(t *testing.T) {
 			[]string{"warning ISM0207 VirtualService shop/a spec.http[0]"}, `7000 ("tcp") is TCP`},
 		{"tcp rules for a service that speaks HTTP", object("VirtualService", "shop", "a", "{hosts: [reviews], tcp: [{route: [{destination: {host: ratings}}]}]}"),
 			[]string{"warning ISM0207 VirtualService shop/a spec.tcp[0]"}, "no port of reviews.shop.svc.cluster.local is TCP"},
-		{"a request sent to a port of another protocol", object("VirtualService", "shop", "a", "{hosts: [reviews], http: [{route: [{destination: {host: ledger}}]}]}"),
+		{"a request sent to a TLS port", service("shop", "vault", "app: reviews", "{name: https, port: 443}") + object("VirtualService", "shop", "a", "{hosts: [reviews], http: [{route: [{destination: {host: vault}}]}]}"),
 			[]string{"warning ISM0207 VirtualService shop/a spec.http[0].route[0]"}, "different protocol"},
 		{"a rule after one that takes all", object("VirtualService", "shop", "a", "{hosts: [reviews], http: [{route: [{destination: {host: reviews}}]}, {match: [{uri: {prefix: /x}}], route: [{destination: {host: reviews}}]}]}"),
 			[]string{"warning ISM0208 VirtualService shop/a spec.http[1]"}, "spec.http[0]"},

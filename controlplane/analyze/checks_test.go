@@ -205,7 +205,7 @@ func TestPoliciesAndPortProtocols(t *testing.T) {
 	inFiles(t, []check{
 		{"all routes on an undeclared port", with(undeclared) + routes, nil, ""},
 		{"routes without detection", noDetection + with(undeclared) + routes, []string{"warning ISM0207 v spec.http[0]", "warning ISM0207 v spec.tls[0].match[0]"}, "is TCP"},
-		{"an undeclared destination without detection", noDetection + with(http) + service("shop", "raw", "app: raw", undeclared) + routeTo("v", "hosts: [web]", "host: raw"), one("warning ISM0207 v spec.http[0].route[0]"), ""},
+		{"an undeclared destination without detection", noDetection + with(http) + service("shop", "raw", "app: raw", undeclared) + routeTo("v", "hosts: [web]", "host: raw"), nil, ""},
 		{"http routes on a well-known port", with(mysql) + routeTo("v", "hosts: [web]", "host: web"), one("warning ISM0207 v spec.http[0]"), ""},
 		{"paths on an HTTP port", with(http) + policy(paths("")), nil, ""},
 		{"paths on a TCP port", with(tcp) + policy(paths("")), one(onPaths), "70 of shop/web"},

@@ -44,6 +44,7 @@ func (a *analysis) policy(p *rule.Policy) {
 // selecting finds workloads and secrets that a policy for some callers asks for and there are not.
 func (a *analysis) selecting(p *rule.Policy) {
 	if p.Selector == nil {
+		a.gatewayCredentials(p)
 		return
 	}
 	switch {
@@ -70,6 +71,7 @@ func (a *analysis) encrypted(p *rule.Policy, h *translate.Host) {
 		all = append(all, p.Subsets[i].All()...)
 	}
 	for _, s := range all {
+		a.sniAsName(s.TLS, h)
 		if s.Header != nil && !h.SkipsMTLS(s) {
 			a.warn(mesh.CodeOutsideOnly, s.Header.Origin, "remove proxyProtocol, or set tls.mode: DISABLE", "proxyProtocol has no effect: clients use mTLS for %s", h.Name)
 		}

@@ -55,13 +55,19 @@ func (a *analysis) clientSecrets(p *rule.Policy) {
 		return
 	}
 	place, before := at(p.Origin, "spec.trafficPolicy.tls.credentialName"), len(a.out)
-	for _, w := range a.selected(p.Object.Namespace, p.Selector).workloads {
+	for _, w := range a.credentialUsers(p) {
 		if w.ReadsSecrets() {
 			a.usable(mesh.CodeNothingToShow, place, w, uses, "the gateway cannot reach "+string(p.Host))
 			continue
 		}
-		a.warn(mesh.CodeNothingToShow, place, "mount the Secret with the annotation sidecar.istio.io/userVolume and name its files in the DestinationRule, or originate TLS at an egress gateway",
-			"sidecars on Kubernetes do not read Secrets: the selected workloads cannot reach %s", p.Host)
+		if w.Entry {
+			a.warn(mesh.CodeNothingToShow, place, "name certificate files in the DestinationRule, or originate TLS at an egress gateway",
+				"sidecars on machines do not read Kubernetes Secrets: the selected workloads cannot reach %s", p.Host)
+			continue
+		}
+		a.add(mesh.LevelInfo, mesh.CodeNothingToShow, place, "bind it to a Role that allows list and watch on those Secrets; the sidecar logs what it cannot read",
+			"sidecars reach %s only if service account %s may read Secret %s, and the same with the suffix %s",
+			p.Host, w.ServiceAccount, strings.Join(p.Credentials(), ", "), mesh.CASecretSuffix)
 	}
 	a.dropRepeats(before)
 }

@@ -46,7 +46,7 @@ func TestGatewayFindingsOnKubernetes(t *testing.T) {
 		"no gateway":       {gateway("g", "443", "HTTPS", "[a.com]", "tls"), nil, "ingress.enabled=true"},
 		"origination":      {client("istio: edge"), secrets{"tls": {Credential: valid}, "tls-cacert": missing}, ""},
 		"no client Secret": {client("istio: edge"), secrets{"tls": missing, "tls-cacert": missing}, "Secret shop/tls does not exist: the gateway cannot reach b.com"},
-		"sidecar":          {client("app: web"), nil, "sidecars on Kubernetes do not read Secrets"},
+		"sidecar":          {client("app: web"), nil, "may read Secret tls"},
 	} {
 		settings := mesh.ObjectName{Kind: "MeshSettings", Namespace: mesh.SystemNamespace, Name: "default"}
 		all := append(updates(t, c.yaml), mesh.SetObject{Name: settings, Value: &rule.Object{Name: settings, Mesh: &rule.Mesh{Open: true}}},

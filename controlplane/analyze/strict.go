@@ -2,6 +2,7 @@ package analyze
 
 import (
 	"maps"
+	"net/netip"
 	"slices"
 
 	"isthmus.dev/isthmus/controlplane/internal/tlsgap"
@@ -85,7 +86,7 @@ func (a *analysis) unmetTLS(p *rule.Policy, hosts []*translate.Host) {
 	for _, h := range hosts {
 		for _, caller := range callers {
 			for _, g := range h.TLSGaps(h.ForCaller(caller)) {
-				if g.Demand.Object != p.Object {
+				if g.Demand.Object != p.Object || a.hasSidecarAt(g.UnlessMeshed, h.Service.Namespace) {
 					continue
 				}
 				key := a.unmetAt(p, h, g)
@@ -103,6 +104,11 @@ func (a *analysis) unmetTLS(p *rule.Policy, hosts []*translate.Host) {
 	}
 }
 
+func (a *analysis) hasSidecarAt(address netip.Addr, namespace string) bool {
+	return address.IsValid() &&
+		slices.ContainsFunc(a.workloadsIn(namespace), func(w *mesh.Workload) bool { return w.Address == address && !w.Bare && !w.Ingress })
+}
+
 // unmet is what the servers of one finding have in common.
 type unmet struct {
 	at                        rule.Origin
@@ -117,7 +123,7 @@ func (a *analysis) unmetAt(p *rule.Policy, h *translate.Host, g tlsgap.Gap) unme
 		u.code, u.cause = guard.CodeUnmetTLS, "a sidecar cannot originate TLS for connections that keep their destination address"
 		u.fix = "use a Service with a cluster IP, or one ServiceEntry with its own host for each address"
 	case h.Plain() && p.Host == h.Name:
-		u.code, u.cause = guard.CodeUnmetTLS, "ISTIO_MUTUAL is not available for the addresses of a ServiceEntry"
+		u.code, u.cause = guard.CodeUnmetTLS, "ISTIO_MUTUAL is not available for these addresses of a ServiceEntry"
 		u.fix = "select the servers with workloadSelector if they have sidecars; otherwise set mode: SIMPLE, or remove tls"
 	}
 	if home := h.Service.Namespace; g.Shared && !a.snapshot.IsRoot(home) {

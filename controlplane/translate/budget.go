@@ -45,8 +45,9 @@ var (
 	// budget, so its hook always runs.
 	budgetFilters = []*hcmv3.HttpFilter{
 		budgetFilter(onRetries()), budgetFilter(budgetHook("envoy_on_response")),
-		httpFilter("envoy.filters.http.upstream_codec", &codecv3.UpstreamCodec{}),
+		upstreamCodec,
 	}
+	upstreamCodec = httpFilter("envoy.filters.http.upstream_codec", &codecv3.UpstreamCodec{})
 )
 
 // budgetFilter gives both filters one name, so that a route's context enables and reaches both.

@@ -44,7 +44,11 @@ func fromOutside(settings rule.Protocols, keepTrace bool) []*mutationv3.HeaderMu
 		unforced := &mutationv3.HeaderMutation{Action: &mutationv3.HeaderMutation_Remove{Remove: forcing}}
 		return following(settings, withPrefix(ownHeaders), withPrefix(envoyHeaders), unforced)
 	}
-	return []*mutationv3.HeaderMutation{withPrefix(ownHeaders), withPrefix(envoyHeaders), matching(regex("traceparent|tracestate|" + forcing))}
+	context := "traceparent|tracestate|" + forcing
+	if settings.B3 {
+		context += "|b3|x-b3-.*"
+	}
+	return []*mutationv3.HeaderMutation{withPrefix(ownHeaders), withPrefix(envoyHeaders), matching(regex(context))}
 }
 
 // fromSidecar removes our own headers and those that steer Envoy. It is one mutation, because each costs every request about 1% of

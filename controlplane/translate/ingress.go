@@ -115,7 +115,7 @@ func (w *Way) manager(guard rule.Guard, client clientKind) *hcmv3.HttpConnection
 	limitClients(m, guard, client)
 	tuneManager(m, &w.extensions)
 	last, calls := router(guard.Protocols), gatewayCalls[mesh.HTTP]
-	last.UpstreamHttpFilters = budgetFilters
+	last.UpstreamHttpFilters = withB3(guard.Protocols, budgetFilters)
 	m.AccessLog, last.UpstreamLog = slices.Concat(requestPolicyLogs, calls.requests), calls.attempts
 	m.Tracing = ifTracing(guard.Protocols, calls.traced)
 	m.AccessLog = append(m.AccessLog, deniedAtGateway)

@@ -219,6 +219,9 @@ func serveSidecars(m *hcmv3.HttpConnectionManager, settings rule.Protocols, call
 	keep []*mutationv3.HeaderMutation, logs ...*accesslogv3.AccessLog) {
 	m.Http2ProtocolOptions = flowcontrol.Mesh()
 	m.CommonHttpProtocolOptions.MaxHeadersCount, m.MaxRequestHeadersKb = u32(resilience.PassedHeaderFields), u32(resilience.PassedHeaderKB)
+	if settings.B3 { // Istio's sidecars send no traceparent
+		keep = following(settings, keep...)
+	}
 	m.EarlyHeaderMutationExtensions = sanitize(append(keep, fromSidecar()...))
 	m.ForwardClientCertDetails = hcmv3.HttpConnectionManager_SANITIZE_SET
 	reportHTTP(m)

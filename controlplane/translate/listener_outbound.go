@@ -103,7 +103,7 @@ func outboundHTTP(h *Host, p mesh.Port) *hcmv3.HttpConnectionManager {
 	m.Http2ProtocolOptions = flowcontrol.OwnApplication()
 	m.EarlyHeaderMutationExtensions = sanitize(fromApplication(h.Self.Protocols))
 	last := router(h.Self.Protocols)
-	last.UpstreamHttpFilters = budgetFilters
+	last.UpstreamHttpFilters = withB3(h.Self.Protocols, budgetFilters)
 	calls := hostCalls[p.Protocol]
 	if p.Detect {
 		calls = detectedCalls
@@ -168,7 +168,7 @@ func connectionManager(stat, routes string, paths rule.Paths, protocols rule.Pro
 const routerFilter = "envoy.filters.http.router"
 
 func router(settings rule.Protocols) *routerv3.Router {
-	r := &routerv3.Router{SuppressEnvoyHeaders: true}
+	r := &routerv3.Router{SuppressEnvoyHeaders: true, UpstreamHttpFilters: withB3(settings, nil)}
 	if settings.NoCodeStats {
 		r.DynamicStats = no()
 	}

@@ -113,7 +113,9 @@ func (h *Host) plainCluster(p mesh.Port, destination, name, stat string, rules r
 		if !h.Dynamic() {
 			l.balance(said, p.Protocol.IsHTTP())
 		}
-		if s := h.plainSocket(plainALPN(p, versions), said); s != nil && !closed {
+		if _, meshed := h.MeshedAddress(rules, p, subset); meshed {
+			l.fragment(rule.Encode(&clusterv3.Cluster{TransportSocket: h.entrySocket(p)}))
+		} else if s := h.plainSocket(plainALPN(p, versions), said); s != nil && !closed {
 			l.fragment(rule.Encode(&clusterv3.Cluster{TransportSocket: s}))
 		}
 		h.writeFacts(l, subset)

@@ -22,7 +22,8 @@ func (h *Host) tlsDemand(rules rule.Effective, p mesh.Port, subset string) *rule
 // onlyMeshed reports whether endpoints that cannot use the mesh's mTLS must get no traffic.
 func (d Destination) onlyMeshed() bool {
 	t := d.Host.tlsDemand(d.Rules, d.Port, d.Subset)
-	return !d.Host.Self.Lax && t != nil && t.Mode == rule.SidecarTLS
+	_, meshed := d.Host.MeshedAddress(d.Rules, d.Port, d.Subset)
+	return !d.Host.Self.Lax && t != nil && t.Mode == rule.SidecarTLS && !meshed
 }
 
 // onlyMeshedAt is onlyMeshed for one exporter, which may be that of another host.
@@ -45,6 +46,10 @@ func (h *Host) TLSGaps(rules rule.Effective) (out []tlsgap.Gap) {
 				for _, r := range h.Outside.Ranges {
 					out = append(out, tlsgap.Gap{Demand: t, Server: r.String(), Prefix: r, Port: p.Number, Shared: !r.IsSingleIP()})
 				}
+			}
+			if address, meshed := h.MeshedAddress(rules, p, subset); meshed {
+				out = append(out, tlsgap.Gap{Demand: t, Server: string(h.Name), UnlessMeshed: address})
+				continue
 			}
 			for i := range h.Exporters {
 				out = append(out, h.gapsOf(&h.Exporters[i], p, selectorOf(rules, subset), t)...)

@@ -44,6 +44,9 @@ func following(settings rule.Protocols, mutations ...*mutationv3.HeaderMutation)
 	if settings.NoTracing {
 		return mutations
 	}
+	if settings.B3 {
+		mutations = append(mutations, readB3...)
+	}
 	return append(mutations, follow)
 }
 

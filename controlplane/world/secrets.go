@@ -124,6 +124,6 @@ func (s *Snapshot) UsesCredentials(w *mesh.Workload, p *rule.Policy) bool {
 	for i := range p.Subsets {
 		all = append(all, p.Subsets[i].All()...)
 	}
-	return (&rule.Listen{Origin: p.Origin}).Reaches(w.Name.Namespace) &&
+	return (&rule.Listen{Origin: p.Origin, Shared: gatewayNamespaces(s.Mesh)}).Reaches(w.Name.Namespace) &&
 		!slices.ContainsFunc(all, func(s rule.Settings) bool { return s.TLS != nil && s.TLS.Mode == rule.MutualTLS })
 }

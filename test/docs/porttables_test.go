@@ -43,7 +43,8 @@ var portTables = []struct {
 	{"## Sidecar ports\n\nAn application must not listen on these ports; see [ISM0215](findings.md#ism0215). A [machine sidecar](machine-sidecar.md) adds its port offset to them.", "Port | Clients | Purpose", [][3]string{
 		{"15001", "the application", "Redirected outbound traffic."},
 		{"15006", "other workloads", "Redirected inbound traffic."},
-		{"15020", "Prometheus", "Metrics, at `/metrics` and `/stats/prometheus`. Not redirected."},
+		{"15020", "Prometheus, the application", "Metrics, at `/metrics` and `/stats/prometheus`. Not redirected. " +
+			"For scripts that expect Istio: `/healthz/ready`, and from loopback `POST /quitquitquit`, which responds 200 and stops nothing."},
 		{"15021", "kubelet", "Rewritten application probes and lifecycle hooks, and the sidecar's own probes. Not redirected. Only on Kubernetes."},
 		{"15053", "the application", "Redirected DNS queries, UDP and TCP. Loopback only."},
 		{"15054", "the sidecar's Envoy", "DNS resolution of external services, and the sidecar's connections to itself. Loopback only."},

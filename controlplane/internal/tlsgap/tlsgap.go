@@ -17,4 +17,6 @@ type Gap struct {
 	Port   uint32
 	// Shared is set if that address may be another namespace's too, so that it is not closed for every client.
 	Shared bool
+	// UnlessMeshed is valid if there is no gap while a workload with a sidecar, in the host's namespace, has this address.
+	UnlessMeshed netip.Addr
 }

@@ -115,7 +115,8 @@ func (c Comparison) Outbound(name mesh.WorkloadName) (before, after xds.State) {
 func (c Comparison) InboundDiffers(name mesh.WorkloadName) bool {
 	a, b := c.before.seen, c.after.seen
 	if a.Mesh == b.Mesh && a.Scopes == b.Scopes && a.Principals() == b.Principals() && a.Identity == b.Identity && a.Serving.At(name) == b.Serving.At(name) &&
-		a.Workloads.At(name) == b.Workloads.At(name) && gates(a, name.Namespace) == gates(b, name.Namespace) {
+		a.Workloads.At(name) == b.Workloads.At(name) && gates(a, name.Namespace) == gates(b, name.Namespace) &&
+		len(entriesAt(a, a.Workloads.At(name)))+len(entriesAt(b, b.Workloads.At(name))) == 0 {
 		return false
 	}
 	next := c.after.inputs(name, Own{})

@@ -2,9 +2,11 @@ package build
 
 import (
 	"cmp"
+	"slices"
 
 	"isthmus.dev/isthmus/controlplane/internal/delivery"
 	"isthmus.dev/isthmus/controlplane/translate"
+	"isthmus.dev/isthmus/controlplane/world"
 	"isthmus.dev/isthmus/internal/pmap"
 	"isthmus.dev/isthmus/mesh"
 	"isthmus.dev/isthmus/rule"
@@ -34,6 +36,37 @@ func (p Plan) delivery(w *mesh.Workload, serving *mesh.Serving, view string) del
 		}
 	}
 	return out
+}
+
+// entriesAt returns the ServiceEntries that list a workload's address. w may be nil.
+func entriesAt(s *world.Snapshot, w *mesh.Workload) []*mesh.Service {
+	if w == nil || s.Entries.Len() == 0 {
+		return nil
+	}
+	return s.EntriesFor(w.Address.String())
+}
+
+// withEntryPorts adds listeners for the ports at which ServiceEntries of its own namespace make a workload a
+// [translate.Host.MeshedAddress].
+func (p Plan) withEntryPorts(listeners []rule.Ingress, w *mesh.Workload) []rule.Ingress {
+	for _, entry := range entriesAt(p.seen, w) {
+		namespace := w.Name.Namespace
+		h := Host(p.seen, entry.Name.LocalHost()).In(namespace)
+		if h == nil || h.Service.Namespace != namespace {
+			continue
+		}
+		for _, port := range h.Ports {
+			if address, meshed := h.MeshedAddress(h.For(namespace), port, ""); !meshed || address != w.Address {
+				continue
+			}
+			port.Number, _ = h.Outside.Endpoints[0].Target(port)
+			taken := slices.ContainsFunc(listeners, func(l rule.Ingress) bool { return l.Port.Number == port.Number })
+			if !taken && port.Number != 0 && port.Number != translate.InboundPort && port.Number != translate.OutboundPort {
+				listeners = append(slices.Clip(listeners), rule.Ingress{Port: port})
+			}
+		}
+	}
+	return listeners
 }
 
 // countRewrites keeps [Plan.rewritten] current.

@@ -152,7 +152,7 @@ func (p Plan) ingress(w *mesh.Workload, had *ingress) *ingress {
 	for host := range moved {
 		p.pick(&next, c, host)
 	}
-	if rekeyed {
+	if rekeyed || next.settings != had.settings {
 		for host := range had.selected {
 			if !moved[host] {
 				p.pick(&next, c, host) // a cluster has no endpoints while its client certificate is missing

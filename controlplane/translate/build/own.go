@@ -63,6 +63,7 @@ func (p Plan) inputs(name mesh.WorkloadName, had Own) Own {
 	if scope := p.self.Scope(next.view); scope != nil && scope.Object.Namespace == name.Namespace { // a mesh-wide Sidecar cannot know a workload's ports
 		next.listeners = scope.Ingress
 	}
+	next.listeners = p.withEntryPorts(next.listeners, next.workload)
 	return next
 }
 

@@ -419,7 +419,7 @@
       customTags: {a: {literal: {value: a}}, b: {environment: {name: B, defaultValue: b}}}
     metrics:
     - providers: [{name: prometheus}]
-      overrides: [{match: {metric: REQUEST_COUNT, mode: CLIENT}, disabled: true, tagOverrides: {response_code: {operation: REMOVE}}}]
+      overrides: [{match: {metric: REQUEST_COUNT, mode: CLIENT}, disabled: true, tagOverrides: {response_code: {operation: REMOVE}, host: {value: request.host}}}]
     accessLogging: [{match: {mode: SERVER}, providers: [{name: envoy}], disabled: false, filter: {expression: response.code >= 500}}]
 - {about: telemetry at a waypoint, kind: Telemetry, spec: {targetRef: *target}}
 - {about: telemetry at waypoints, kind: Telemetry, spec: {targetRefs: [*target]}}
@@ -561,6 +561,12 @@
   changes: .*
   kind: MeshSettings
   spec: {lean: true, envoyCodeStats: true, protocolDetection: disabled, loadHosts: All, trustEdge: true}
+- about: B3 headers
+  adds: .*
+  changes: .*
+  kind: MeshSettings
+  spec: {extensionProviders: [{name: zipkin, zipkin: {}}], defaultConfig: {tracing: {zipkin: {}}}}
+
 - about: lean proxies
   adds: .*
   changes: .*
@@ -583,6 +589,7 @@
         headers: &apiHeaders [{type: RegularExpression, name: x-a, value: a.}]
         queryParams: *apiHeaders
       timeouts: {request: 5s, backendRequest: 1s}
+      sessionPersistence: {sessionName: cart}
       filters:
       - &modifyRequest {type: RequestHeaderModifier, requestHeaderModifier: &modify {set: [{name: x-a, value: a}], add: [{name: x-b, value: b}], remove: [x-c]}}
       - &modifyResponse {type: ResponseHeaderModifier, responseHeaderModifier: *modify}
@@ -606,6 +613,7 @@
     rules:
     - name: everything
       matches: [{method: {type: Exact, service: a.B, method: Get}, headers: *apiHeaders}]
+      sessionPersistence: {sessionName: cart}
       filters: [*modifyRequest, *modifyResponse, *mirrorPercent, *mirrorFraction]
       backendRefs: [{group: "", kind: Service, name: web, namespace: shop, port: 9090, weight: 9, filters: [*modifyRequest, *modifyResponse]}]
     - *extended
