@@ -12,6 +12,7 @@ import (
 	"isthmus.dev/isthmus/cmd/isthmus/internal/bugreport"
 	"isthmus.dev/isthmus/cmd/isthmus/internal/client"
 	"isthmus.dev/isthmus/cmd/isthmus/internal/kubelist"
+	"isthmus.dev/isthmus/cmd/isthmus/internal/migrate"
 	"isthmus.dev/isthmus/cmd/isthmus/internal/observe"
 	"isthmus.dev/isthmus/cmd/isthmus/internal/resource"
 	"isthmus.dev/isthmus/cmd/isthmus/internal/root"
@@ -47,7 +48,7 @@ func cliConfig() root.Config {
 		Config: cli.Config{
 			In: os.Stdin, Out: os.Stdout, Err: os.Stderr, Env: os.Getenv, Locate: demoAdminSocket, CurrentContext: kubelist.CurrentContext,
 		},
-		Resources: resource.Config{Analyze: analyze.Alone, Kubernetes: readCluster},
+		Resources: resource.Config{Analyze: analyze.Alone, Kubernetes: readCluster, Pods: kubelist.CompiledPods, Migration: readMigration},
 		BugReport: bugreport.Config{Kubernetes: kubelist.Raw, DemoLogs: demoLogs, Root: "/"},
 		Platform: func(at cli.Kubernetes) (client.Platform, error) {
 			api, err := kube.Open(kube.Config{Kubeconfig: at.Kubeconfig, Context: at.Context})
@@ -59,7 +60,15 @@ func cliConfig() root.Config {
 	}
 }
 
-// readCluster reads a Kubernetes cluster for isthmus analyze and migrate.
+func readMigration(ctx context.Context, from cli.Kubernetes, istioNamespaces []string, domain mesh.ClusterDomain) (migrate.Input, error) {
+	api, err := kube.Open(kube.Config{Kubeconfig: from.Kubeconfig, Context: from.Context})
+	if err != nil {
+		return migrate.Input{}, err
+	}
+	return kubelist.Client{Client: api, At: from}.Migration(ctx, istioNamespaces, domain)
+}
+
+// readCluster reads a Kubernetes cluster for isthmus analyze.
 func readCluster(ctx context.Context, from cli.Kubernetes, namespace string, domain mesh.ClusterDomain) (*resource.Cluster, error) {
 	api, err := kube.Open(kube.Config{Kubeconfig: from.Kubeconfig, Context: from.Context})
 	if err != nil {
@@ -71,12 +80,7 @@ func readCluster(ctx context.Context, from cli.Kubernetes, namespace string, dom
 	}
 	cluster := analyze.Cluster{Updates: read.Updates, Namespace: read.Namespace, Reported: read.Reported}
 	out := &resource.Cluster{Objects: read.Objects, Domain: read.ClusterDomain, Findings: cluster.Findings, Planned: cluster.Planned}
-	out.Meshed, out.Istio = read.Meshed, kubelist.Client{Client: api, At: from}.IstioConfiguration
-	for _, u := range read.Updates {
-		if set, ok := u.(mesh.SetObject); ok {
-			out.Names = append(out.Names, set.Name)
-		}
-	}
+	out.Istio = kubelist.Client{Client: api, At: from}.IstioConfiguration
 	if read.Namespace != "" {
 		out.Limits = append(out.Limits, "no permission to list other namespaces: references to them are not checked")
 	}

@@ -7,6 +7,14 @@
   signs:
   - {kind: Ingress, field: spec.ingressClassName, value: ^istio$}
   - {kind: Ingress, field: metadata.annotations, value: 'kubernetes\.io/ingress\.class:istio[] ]'}
+- id: proxy-annotations
+  effect: breaks
+  text: Pods cannot choose TPROXY, virtual interfaces, an injection template, an Envoy bootstrap, or a gateway's own trusted proxies.
+  reason: The injector has one sidecar and one gateway, and the topology of gateways is a setting of the mesh.
+  fix: remove the annotation; isthmus.dev/preserve-source replaces TPROXY, and MeshSettings has gatewayTopology
+  signs:
+  - {code: ISM0146, value: 'interceptionMode|kubevirtInterfaces|virtual-interfaces|io/templates|bootstrapOverride|gatewayTopology'}
+  uncompared: it is decided at injection
 - id: http-route-to-tcp-port
   effect: breaks
   text: An http route cannot lead to a port that declares TCP or TLS, unless the client originates TLS.

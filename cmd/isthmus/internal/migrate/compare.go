@@ -1,5 +1,6 @@
 // Package migrate plans a move from Istio. It converts Istio's meshConfig to MeshSettings (convert.go), finds the protections that
-// a cluster's MeshSettings lacks (compare.go), and decides which namespaces can move (plan.go). It reads and changes nothing itself.
+// a cluster's MeshSettings lacks (compare.go), runs the injector over each workload (workloads.go), analyzes the state after the move
+// (after.go, surroundings.go), and lists the commands that lead there (steps.go, removal.go). It reads and changes nothing itself.
 package migrate
 
 import (
@@ -31,6 +32,13 @@ const (
 	codeTrust      = "ISM0143"
 	codeWorkload   = "ISM0144"
 	codeNamespace  = "ISM0145"
+
+	codePod           = "ISM0146"
+	codeNetworkPolicy = "ISM0147"
+	codeDifference    = "ISM0148"
+	codeMonitor       = "ISM0149"
+	codeOtherMesh     = "ISM0170"
+	codeInjector      = "ISM0171"
 )
 
 const (

@@ -8,12 +8,12 @@ import (
 	"strings"
 	"time"
 
-	"isthmus.dev/isthmus/config"
-	"isthmus.dev/isthmus/internal/envoyfilter"
-	"isthmus.dev/isthmus/internal/guard"
+	"isthmus.dev/isthmus/api/admin"
+	"isthmus.dev/isthmus/cmd/isthmus/internal/client"
+	"isthmus.dev/isthmus/cmd/isthmus/internal/injectors"
+	"isthmus.dev/isthmus/internal/crosscert"
 	"isthmus.dev/isthmus/internal/istioinstall"
 	"isthmus.dev/isthmus/internal/istiotrust"
-	"isthmus.dev/isthmus/internal/output"
 	"isthmus.dev/isthmus/internal/settings"
 	"isthmus.dev/isthmus/internal/several"
 	"isthmus.dev/isthmus/mesh"
@@ -22,16 +22,26 @@ import (
 // Input is a cluster or a set of files.
 type Input struct {
 	Istio istioinstall.Configuration
-	// Objects are the Services and mesh objects, and Findings is what analyze reports about them.
-	Objects  []mesh.ObjectName
+	// IstioValues are the Helm values of Istio's injector, if they are known.
+	IstioValues map[string]any
+	// Objects are of every kind, as decoded JSON. In files, one without a namespace is in DefaultNamespace.
+	Objects          []map[string]any
+	DefaultNamespace string
+	// Findings are those of reading files.
 	Findings []mesh.Finding
-	// InCluster is false for files, which say nothing about pods.
-	InCluster bool
-	Pods      []istioinstall.Pod
-	// Limits describe what could not be read of a cluster.
-	Limits        []string
-	ClusterDomain mesh.ClusterDomain
-	Now           time.Time
+	// Analyze returns the findings about the objects after the move, with a MeshSettings.
+	Analyze func(objects []map[string]any, settings map[string]any) []mesh.Finding
+	// InCluster is false for files, which show no running pods. Kubeconfig and Context select the cluster in printed commands.
+	InCluster           bool
+	Kubeconfig, Context string
+	Pods                []istioinstall.Pod
+	Injectors           injectors.State
+	// Trust is nil if no control plane responded.
+	Trust *admin.TrustStatusResponse
+	// Denied names the resources that could not be listed, and Unchecked describes what else is unknown.
+	Denied, Unchecked []string
+	ClusterDomain     mesh.ClusterDomain
+	Now               time.Time
 }
 
 // State is how far a namespace has moved.
@@ -53,8 +63,11 @@ type Namespace struct {
 	IsthmusPods int    `json:"isthmusPods"`
 	// Blockers are those of its own objects and pods.
 	Blockers []mesh.Finding `json:"blockers"`
+	// BlockedBy names a blocked object of another namespace that its proxies would use.
+	BlockedBy string `json:"blockedBy,omitempty"`
 
-	gateways int // among IstioPods
+	gateways int  // among IstioPods
+	relabel  bool // the Namespace selects Istio's injector
 	// ambient and unlabelled name the pods with those roles.
 	ambient, unlabelled []string
 }
@@ -66,12 +79,20 @@ type Plan struct {
 	IstioChanges []string       `json:"istioChanges"`
 	IstioRoots   []Root         `json:"istioRoots"`
 	// Blockers apply to every namespace that has not moved.
-	Blockers       []mesh.Finding `json:"blockers"`
-	Namespaces     []*Namespace   `json:"namespaces"`
-	Warnings       []mesh.Finding `json:"warnings"`
-	Differences    []string       `json:"differences"`
-	IstioRemovable bool           `json:"istioRemovable"`
-	Next           string         `json:"next"`
+	Blockers    []mesh.Finding `json:"blockers"`
+	Namespaces  []*Namespace   `json:"namespaces"`
+	Warnings    []mesh.Finding `json:"warnings"`
+	Differences []string       `json:"differences"`
+	// DifferenceIDs name the rows of package istiodiff that match, whatever their effect.
+	DifferenceIDs []string `json:"differenceIDs"`
+	// Skipped names the workloads that stay without a sidecar when their namespace moves.
+	Skipped []string `json:"skipped,omitempty"`
+	// Unchecked describes what the states of the namespaces do not cover.
+	Unchecked      []string `json:"unchecked"`
+	IstioRemovable bool     `json:"istioRemovable"`
+	// Steps are those that remain. Next describes the first, or says why there is none.
+	Steps []Step `json:"steps"`
+	Next  string `json:"next"`
 	// Unreliable are the errors because of which MeshSettings must not be applied.
 	Unreliable []mesh.Finding `json:"-"`
 	// SettingsFindings are what -o yaml reports.
@@ -86,20 +107,59 @@ type planner struct {
 	namespaces map[string]*Namespace
 	roles      map[istioinstall.Role]int
 	// istioPods is the number of Istio's proxies. hasIstio is also set if only its control plane or its meshConfig is left.
-	istioPods int
-	hasIstio  bool
+	istioPods      int
+	hasIstio       bool
+	rootNamespaces []string
+
+	objects   []*object
+	byKind    map[string][]*object
+	byID      map[string]*object
+	roleOf    map[string]istioinstall.Role // by the pod's ID
+	workloads map[string][]*workload       // by namespace
+	proxies   labelIndex                   // the workloads that have our proxy after the move
+
+	// findings are not yet sorted into warnings and blockers. unserved has the Gateways whose lack of pods they explain.
+	findings []mesh.Finding
+	unserved map[string]bool
+	// blocksSidecars and blocksGateways name a blocked object that such proxies use in every namespace.
+	blocksSidecars, blocksGateways string
+
+	// due has the IDs of the steps that are needed, and awaited counts the Blockers that those resolve.
+	due          map[string]bool
+	awaited      int
+	withoutAlias []*revision
 }
 
-// New plans a migration. Its cost is linear in the input, apart from sorting the namespaces.
+// New plans a migration. Its cost is linear in the input and in what its selectors match, apart from sorting the namespaces.
 func New(in Input) Plan {
 	p := &planner{
 		Comparison: Compare(in.Istio, in.Now), input: in, namespaces: map[string]*Namespace{}, roles: map[istioinstall.Role]int{},
-		Plan: Plan{IstioChanges: []string{}, Blockers: []mesh.Finding{}, Namespaces: []*Namespace{}, Warnings: []mesh.Finding{}},
+		byKind: map[string][]*object{}, byID: map[string]*object{}, roleOf: map[string]istioinstall.Role{},
+		workloads: map[string][]*workload{}, proxies: labelIndex{}, unserved: map[string]bool{}, due: map[string]bool{},
+		Plan: Plan{
+			IstioChanges: []string{}, Blockers: []mesh.Finding{}, Namespaces: []*Namespace{}, Warnings: []mesh.Finding{},
+			Differences: []string{}, DifferenceIDs: []string{}, Unchecked: append([]string{}, in.Unchecked...), Steps: []Step{},
+		},
 	}
+	compiled, _ := compile(p.spec)
+	p.rootNamespaces = append(compiled.Roots(), mesh.SystemNamespace)
+	p.index()
 	p.countPods()
 	p.hasIstio = !in.InCluster || p.istioPods+p.roles[istioinstall.Istiod]+len(in.Istio.MeshConfigs) > 0
 	p.checkConfiguration()
-	p.checkObjects()
+	p.groupPods()
+	p.moveWorkloads()
+	p.checkGateways()
+	p.analyze()
+	p.checkOtherProjects()
+	p.checkNetworkPolicies()
+	p.checkUndeclaredPorts()
+	p.checkInjectors()
+	if p.hasIstio {
+		p.compareWithIstio()
+		p.noteUnchecked()
+	}
+	p.assignFindings()
 	p.checkTrust()
 	p.decideStates()
 	spec := p.trusting()
@@ -107,10 +167,21 @@ func New(in Input) Plan {
 		spec = maps.Clone(spec)
 		delete(spec, settings.TrustIstio.Field)
 	}
-	p.MeshSettings, p.HelmValues, p.Differences = p.object(spec), p.helmValues(), p.differences()
-	p.IstioRemovable = in.Istio.Installed && p.hasIstio && p.istioPods == 0 && p.BlockerCount() == 0
-	p.Next, p.IstioRoots, p.SettingsFindings = p.nextStep(), p.trustedRoots(spec), p.settingsFindings()
+	p.MeshSettings, p.HelmValues = p.object(spec), p.helmValues()
+	if p.Next = p.planSteps(); len(p.Steps) > 0 {
+		p.Next = strings.TrimSuffix(p.Steps[0].Purpose+" Run: "+strings.Join(p.Steps[0].Commands, " && "), " Run: ")
+	}
+	p.IstioRoots, p.SettingsFindings = p.trustedRoots(spec), p.settingsFindings()
 	return p.Plan
+}
+
+func (p *planner) noteUnchecked() {
+	if !p.input.InCluster {
+		p.Unchecked = append(p.Unchecked, "running pods, gateways and injectors, and all objects that the files lack, such as "+
+			"pod templates, NetworkPolicies, monitors and what operators create; run isthmus migrate on the cluster")
+	}
+	p.Unchecked = append(p.Unchecked, "whether this Istio also serves names from remote clusters, which a moved client cannot reach",
+		"the contents of Secrets, and firewall rules other than NetworkPolicy")
 }
 
 // BlockerCount returns the number of all blockers.
@@ -132,6 +203,7 @@ func (p *planner) namespace(name string) *Namespace {
 func (p *planner) countPods() {
 	for _, pod := range p.input.Pods {
 		p.roles[pod.Role]++
+		p.roleOf["Pod "+pod.Namespace+"/"+pod.Name] = pod.Role
 		if pod.Role == istioinstall.Istiod || pod.Role == istioinstall.IstioCNI {
 			continue
 		}
@@ -156,8 +228,15 @@ func (p *planner) countPods() {
 // checkConfiguration sorts the findings about the meshConfig. What could not be read blocks every namespace.
 func (p *planner) checkConfiguration() {
 	problems := slices.Clone(p.Problems)
-	for _, limit := range p.input.Limits {
-		problems = append(problems, unknown("the whole cluster", limit))
+	for _, resource := range p.input.Denied {
+		// An API server also denies what it does not serve, and no traffic of Istio's pods depends on these.
+		if strings.HasSuffix(resource, ".coreos.com") || strings.HasSuffix(resource, ".linkerd.io") {
+			p.Unchecked = append(p.Unchecked, resource+": no permission to list them")
+			continue
+		}
+		f := unknown(resource, "no permission to list them in all namespaces")
+		f.Fix = "repeat the command as a user who may list them"
+		problems = append(problems, f)
 	}
 	for _, f := range p.input.Findings { // a document that cannot be read may be a meshConfig
 		if !p.input.InCluster && isError(f) && (f.Code == mesh.CodeUnreadable || f.Code == mesh.CodeUnknownKind) {
@@ -193,66 +272,7 @@ func (p *planner) checkConfiguration() {
 		}
 	}
 	if p.in.Installed { // before that, no pod can move, and applying MeshSettings is part of the next step
-		p.Blockers = append(p.Blockers, p.Gaps...)
-	}
-}
-
-// meshWideKinds apply to all namespaces when they are in the root namespace.
-var meshWideKinds = []string{
-	config.KindAuthorizationPolicy, config.KindPeerAuthentication, config.KindRequestAuthentication, config.KindDestinationRule,
-	config.KindSidecar, config.KindServiceEntry, config.KindTelemetry, config.KindMeshSettings, config.KindEnvoyFilter,
-	"WasmPlugin", "ProxyConfig",
-}
-
-// checkObjects assigns the errors of analyze to namespaces.
-func (p *planner) checkObjects() {
-	for _, name := range p.input.Objects {
-		if name.Namespace != "" && name.Namespace != mesh.SystemNamespace && (name.Kind != config.KindService || !p.input.InCluster) {
-			p.namespace(name.Namespace)
-		}
-	}
-	compiled, _ := compile(p.spec)
-	roots := append(compiled.Roots(), mesh.SystemNamespace)
-	usualFix := map[string]string{}
-	for _, code := range mesh.Codes() {
-		usualFix[code.ID] = code.Do
-	}
-	for _, f := range p.input.Findings {
-		f.Fix = cmp.Or(f.Fix, usualFix[f.Code])
-		if p.hasIstio && (f.Code == guard.CodeMisses || f.Code == guard.CodeUnmetTLS || f.Code == guard.CodeLax) {
-			f.Level = mesh.LevelError // the move can lose a protection, or the traffic
-		}
-		kind, name, _ := strings.Cut(f.Object, " ")
-		namespace, _, named := strings.Cut(name, "/")
-		everywhere := !named || slices.Contains(roots, namespace) && slices.Contains(meshWideKinds, kind)
-		switch {
-		case f.Code == mesh.CodeSidecarsMutual:
-			// It breaks clients, which may be in any namespace.
-			if n := p.namespaces[namespace]; !p.input.InCluster || everywhere && p.istioPods > 0 || n != nil && n.IstioPods > 0 {
-				f.Code, f.Level, f.Fix = codeWorkload, mesh.LevelError, "use PERMISSIVE"
-				f.Message = "with DISABLE, Istio's sidecars reject the mTLS that Isthmus's sidecars send them"
-				p.Blockers = append(p.Blockers, f)
-			}
-		case f.Code == envoyfilter.CodeLua && p.hasIstio: // Istio ran the script; after the move, an administrator decides
-			p.enable(f, with(nil, settings.LuaNamespaces.Field, joined(list(p.spec, settings.LuaNamespaces.Field), []any{namespace})))
-		case f.Code == envoyfilter.CodeHeaderCase:
-			p.enable(f, with(nil, "defaultConfig.proxyHeaders.preserveHttp1HeaderCase", true))
-		case f.Level == mesh.LevelWarning && f.Code != mesh.CodeSkipped:
-			p.Warnings = append(p.Warnings, f)
-		case !isError(f):
-		case everywhere, strings.Contains(f.Message, "more findings are not shown"): // those may be in any namespace
-			p.Blockers = append(p.Blockers, f)
-		default:
-			p.namespace(namespace).Blockers = append(p.namespace(namespace).Blockers, f)
-		}
-	}
-}
-
-// enable adds what an EnvoyFilter needs to the printed MeshSettings. As with the other gaps, only an installation is blocked.
-func (p *planner) enable(f mesh.Finding, setting fields) {
-	p.spec = merged(p.spec, setting)
-	if f.Fix = applySettings; p.in.Installed {
-		p.Blockers = append(p.Blockers, f)
+		p.await(stepSettings, p.Gaps...)
 	}
 }
 
@@ -267,18 +287,15 @@ func (p *planner) checkTrust() {
 			continue
 		}
 		change := fmt.Sprintf("add %s to %s in the meshConfig of %s", own, aliasesKey, r.ID())
-		p.IstioChanges = append(p.IstioChanges, change)
+		p.IstioChanges, p.withoutAlias = append(p.IstioChanges, change), append(p.withoutAlias, r)
 		if p.in.TrustDomain != "" {
-			p.Blockers = append(p.Blockers, r.finding(codeTrust, aliasesKey, "Istio's sidecars reject identities of the trust domain "+own, change))
+			p.await(stepAlias, r.finding(codeTrust, aliasesKey, "Istio's sidecars reject identities of the trust domain "+own, change))
 		}
 	}
 	if len(p.revisions) == 0 {
 		p.IstioChanges = append(p.IstioChanges, "add "+own+" to "+aliasesKey+" in Istio's meshConfig")
 	}
-	p.IstioChanges = append(p.IstioChanges, "make Istio trust the Isthmus root CA, which this command cannot verify: have Istio's CA "+
-		"sign the output of 'isthmus trust root csr', and pass the result to 'isthmus trust root import'; or else add the cluster's "+
-		"trust anchor to caCertificates in the meshConfig, set ISTIO_MULTIROOT_MESH=true in istiod and PROXY_CONFIG_XDS_AGENT=true in "+
-		"defaultConfig.proxyMetadata, and restart Istio's pods")
+	p.checkCertificate()
 	f := mesh.Finding{Code: codeTrust, Level: mesh.LevelError}
 	switch {
 	case p.rootProblem != nil && p.TrustsIstio() && len(p.revisions) > 0: // among the Problems
@@ -294,13 +311,45 @@ func (p *planner) checkTrust() {
 		p.Blockers = append(p.Blockers, f)
 	case p.in.Installed && !p.TrustsIstio() && p.in.SettingsErr == nil:
 		f.Object, f.Message, f.Fix = settingsID, "trustIstio is not set, so the two meshes cannot use mTLS with each other", applySettings
-		p.Blockers = append(p.Blockers, f)
+		p.await(stepSettings, f)
 	}
 	if p.in.Installed && p.in.TrustDomain == "" {
 		f.Object, f.Message = "", "the cluster is in no federation, so it has no trust domain that Istio could accept"
 		f.Fix = "run isthmus cluster init or isthmus cluster join"
 		p.Blockers = append(p.Blockers, f)
 	}
+}
+
+// checkCertificate finds out whether Istio's proxies accept our root CA.
+func (p *planner) checkCertificate() {
+	if chain := p.istioChain(); len(chain) > 0 && chain[0].GetNotAfterUnix() > p.input.Now.Unix() {
+		return
+	}
+	if slices.ContainsFunc(list(p.first().written, "caCertificates"), func(entry any) bool {
+		roots, err := crosscert.Read([]byte(text(entry, "pem")))
+		return err == nil && !crosscert.Foreign(roots[0])
+	}) {
+		p.Unchecked = append(p.Unchecked, "whether Istio's proxies have loaded the current Isthmus root CA from caCertificates")
+		return
+	}
+	const change = "have Istio's CA certify the Isthmus root CA: isthmus trust root certify"
+	p.IstioChanges, p.due[stepCertify] = append(p.IstioChanges, change), true
+	if p.input.Trust != nil {
+		p.await(stepCertify, mesh.Finding{
+			Code: codeTrust, Level: mesh.LevelError, Message: "Istio's proxies do not trust the Isthmus root CA", Fix: change,
+		})
+	}
+}
+
+// istioChain returns the chain of our active root CA, if it ends with a root of Istio's.
+func (p *planner) istioChain() []*admin.TrustCertificate {
+	compiled, _ := compile(p.trusting())
+	for _, root := range p.input.Trust.GetRoots() {
+		if root.GetState() == "active" && compiled.Istio != nil && client.CertifiedUnder(root, compiled.Istio.Certificates()) {
+			return root.GetChain()
+		}
+	}
+	return nil
 }
 
 func (p *planner) decideStates() {
@@ -318,10 +367,16 @@ func (p *planner) decideStates() {
 		if p.TrustsIstio() && p.istioPods > 0 {
 			block(n.unlabelled, "Istio's proxies send plaintext to pods without the label "+istiotrust.Label+"="+istiotrust.Mutual, "restart them")
 		}
+		if len(n.Blockers) == 0 && (n.IstioPods > n.gateways || n.relabel || !p.input.InCluster) {
+			n.BlockedBy = p.blocksSidecars
+		}
+		if len(n.Blockers) == 0 && n.gateways > 0 {
+			n.BlockedBy = cmp.Or(n.BlockedBy, p.blocksGateways)
+		}
 		switch {
-		case len(n.Blockers) > 0:
+		case len(n.Blockers) > 0, n.BlockedBy != "":
 			n.State = Blocked
-		case n.IstioPods == 0 && n.IsthmusPods > 0:
+		case n.IstioPods == 0 && n.IsthmusPods > 0 && !n.relabel:
 			n.State = Moved
 		case len(p.Blockers) > 0:
 			n.State = Blocked
@@ -332,35 +387,4 @@ func (p *planner) decideStates() {
 		}
 		p.Namespaces = append(p.Namespaces, n)
 	}
-}
-
-func (p *planner) nextStep() string {
-	switch {
-	case len(p.Blockers) > 0:
-		return "Resolve what blocks all namespaces, and run this command again."
-	case !p.input.InCluster:
-		return "Resolve any blockers, then run isthmus migrate on the cluster, without files."
-	case !p.hasIstio && p.TrustsIstio():
-		return "Istio is gone. Stop trusting its CA: " + applySettings
-	case !p.hasIstio:
-		return "None: the cluster has no Istio."
-	case !p.in.Installed:
-		return "Install Isthmus with the Helm values above, and create or join a federation. Then run: " + applySettings
-	case p.IstioRemovable:
-		return "Istio can be removed. First check for workloads that have no pod now, such as CronJobs. Keep Istio's CRDs and " +
-			"the root namespace with its objects. Afterwards, run this command again."
-	}
-	// Sidecars move first, and a namespace that has started goes before the others.
-	for _, state := range []State{Moving, Ready} {
-		for _, n := range p.Namespaces {
-			if n.State == state && n.IstioPods > n.gateways {
-				return fmt.Sprintf("Move %s in %[2]s: kubectl label namespace %[2]s istio-injection- istio.io/rev- isthmus.dev/inject=enabled "+
-					"&& kubectl -n %[2]s rollout restart deployment,statefulset,daemonset", output.Count(n.IstioPods-n.gateways, "pod"), n.Name)
-			}
-		}
-	}
-	if p.BlockerCount() > 0 {
-		return "Resolve the blockers of the remaining namespaces, and run this command again."
-	}
-	return "Only Istio's gateways are left. Move them in place, as docs/from-istio.md describes."
 }

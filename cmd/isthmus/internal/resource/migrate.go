@@ -1,7 +1,9 @@
 package resource
 
 import (
+	"cmp"
 	"context"
+	"encoding/json"
 	"slices"
 	"strconv"
 	"strings"
@@ -19,9 +21,11 @@ import (
 	"isthmus.dev/isthmus/internal/exit"
 	"isthmus.dev/isthmus/internal/hint"
 	"isthmus.dev/isthmus/internal/istioinstall"
+	"isthmus.dev/isthmus/internal/istiotrust"
 	"isthmus.dev/isthmus/internal/output"
 	"isthmus.dev/isthmus/internal/several"
 	"isthmus.dev/isthmus/mesh"
+	"isthmus.dev/isthmus/rule"
 )
 
 func newMigrate(g *cli.Globals, offline Config) *cobra.Command {
@@ -33,10 +37,10 @@ func newMigrate(g *cli.Globals, offline Config) *cobra.Command {
 		Long: `Reads a Kubernetes cluster, or only the given files, and changes nothing. Files may include an
 IstioOperator and Istio's ConfigMaps. Isthmus need not be installed.
 
-It prints the Helm values and MeshSettings that match Istio's configuration, the change that Istio
-needs, the defaults that differ, and the next step. Each namespace is ready, moving, moved or blocked.
-Run it again after each step; it says when Istio can be removed. The exit code is 79 if anything is
-blocked.
+It analyzes the cluster as it will be after the move. Each namespace is ready, moving, moved or blocked,
+and the plan says what it could not check. It prints the Helm values and MeshSettings that match Istio's
+configuration, and the commands of each remaining step, up to Istio's removal. Run it again after each
+step. The exit code is 79 if anything is blocked.
 
 -o yaml prints only the MeshSettings, with the fields that the cluster's already has. The findings, and
 the source and fingerprint of each root certificate, go to stderr. It fails if a file is unreadable, if
@@ -68,11 +72,33 @@ Istio's meshConfig is missing, unreadable or contradictory, or if its root certi
 
 func filesToMigrate(g *cli.Globals, offline Config, request *admin.ApplyRequest, domain mesh.ClusterDomain) migrate.Input {
 	objects, findings := decoded(request, domain)
-	return migrate.Input{
-		Istio: istioInFiles(g, request, objects), Objects: output.Map(objects, config.Object.ID),
-		Findings: append(findings, offline.Analyze(nil, objects)...), ClusterDomain: domain,
+	in := migrate.Input{
+		Istio: istioInFiles(g, request, objects), Objects: config.Documents(filesOf(request)), DefaultNamespace: g.NamespaceOrDefault(),
+		Findings: findings, ClusterDomain: domain,
 	}
+	// The decoded objects stand for those after the move, because their findings name a file and a line.
+	objects = slices.DeleteFunc(objects, func(o config.Object) bool { return o.Kind == config.KindMeshSettings })
+	for _, o := range objects {
+		if compiled, _ := o.Value.(*rule.Object); compiled != nil && compiled.Gateway != nil {
+			compiled.Gateway.IstioRevision = new(istiotrust.Revision)
+		}
+	}
+	// Without any Pod, the analysis assumes workloads for every Service, which a few templates would not replace.
+	hasPods := slices.ContainsFunc(in.Objects, func(o map[string]any) bool { return o["kind"] == "Pod" })
+	in.Analyze = func(after []map[string]any, settings map[string]any) []mesh.Finding {
+		text, _ := json.Marshal(settings) // decoded JSON always encodes
+		// The conversion has reported its findings.
+		converted, _ := config.DecodeForKubernetes([]config.File{{Data: text, ClusterDomain: domain}}, "")
+		if hasPods {
+			converted = append(converted, offline.Pods(after)...)
+		}
+		return offline.Analyze(nil, slices.Concat(objects, converted))
+	}
+	return in
 }
+
+// trustPatience limits the wait for the control plane, without which a plan is still useful.
+const trustPatience = 15 * time.Second
 
 func clusterToMigrate(ctx context.Context, g *cli.Globals, offline Config, domain mesh.ClusterDomain) (migrate.Input, error) {
 	if !g.InKubernetes() {
@@ -80,14 +106,21 @@ func clusterToMigrate(ctx context.Context, g *cli.Globals, offline Config, domai
 	}
 	ctx, cancel := context.WithTimeout(ctx, g.Timeout)
 	defer cancel()
-	cluster, err := offline.Kubernetes(ctx, g.Kubernetes, g.Namespace, domain)
-	if err != nil {
-		return migrate.Input{}, err
+	in, err := offline.Migration(ctx, g.Kubernetes, g.IstioNamespaces, domain)
+	in.Kubeconfig, in.Context = g.Kubernetes.Kubeconfig, cmp.Or(g.Kubernetes.Context, g.DefaultContext())
+	if err != nil || !in.Istio.Installed || in.Istio.TrustDomain == "" {
+		return in, err
 	}
-	return migrate.Input{
-		Istio: cluster.istio(ctx, g), Objects: cluster.Names, Findings: cluster.Findings(""),
-		InCluster: true, Pods: cluster.Meshed, Limits: cluster.Limits, ClusterDomain: cluster.Domain,
-	}, nil
+	ctx, cancel = context.WithTimeout(ctx, trustPatience)
+	defer cancel()
+	err = client.Connected(ctx, g, func(ctx context.Context, cp client.Client) (err error) {
+		in.Trust, err = cp.Trust.TrustStatus(ctx, &admin.TrustStatusRequest{})
+		return err
+	})
+	if err != nil {
+		in.Unchecked = append(in.Unchecked, "whether Istio's CA has certified the Isthmus root CA: "+err.Error())
+	}
+	return in, nil
 }
 
 // istioInFiles returns Istio's configuration in the files, with the MeshSettings among their objects.
@@ -186,7 +219,9 @@ func printPlanText(p *output.Printer, plan migrate.Plan) {
 	printYAML("MeshSettings (-o yaml prints only this)", plan.MeshSettings)
 	printList("Root certificates in trustIstio", output.Map(plan.IstioRoots, migrate.Root.String))
 	printList("Changes in Istio", plan.IstioChanges)
-	printList("Differences from Istio (docs/from-istio.md lists all)", plan.Differences)
+	printList("Differences from Istio (docs/reference/istio-differences.md lists all)", plan.Differences)
+	printList("Workloads that stay without a sidecar", plan.Skipped)
+	printList("Not checked", plan.Unchecked)
 	printFindings("Warnings", plan.Warnings)
 	printFindings("Blockers of all namespaces", plan.Blockers)
 	grid := output.NewGrid("NAMESPACE", "STATE", "ISTIO PODS", "ISTHMUS PODS", "BLOCKED BY")
@@ -194,10 +229,35 @@ func printPlanText(p *output.Printer, plan migrate.Plan) {
 		printFindings("Blockers of namespace "+n.Name, n.Blockers)
 		objects := slices.Compact(output.Map(n.Blockers, func(f mesh.Finding) string { return f.Object }))
 		if len(objects) == 0 && n.State == migrate.Blocked {
-			objects = []string{"the blockers of all namespaces"}
+			objects = []string{cmp.Or(n.BlockedBy, "the blockers of all namespaces")}
 		}
 		grid.Row(n.Name, string(n.State), strconv.Itoa(n.IstioPods), strconv.Itoa(n.IsthmusPods), several.Of(objects, 2))
 	}
 	grid.Print(p, "no namespace has mesh objects or pods with a proxy")
-	p.Printf("\nNext step: %s\n", output.Clean(plan.Next))
+	printSteps(p, plan)
+}
+
+func printSteps(p *output.Printer, plan migrate.Plan) {
+	if len(plan.Steps) == 0 {
+		p.Printf("\nNext step: %s\n", output.Clean(plan.Next))
+		return
+	}
+	section := func(title string, commands []string) {
+		p.Printf("%s\n", output.Clean(title))
+		for _, command := range commands {
+			p.Printf("    %s\n", output.Clean(command))
+		}
+	}
+	next, later := plan.Steps[0], plan.Steps[1:]
+	p.Printf("\n")
+	section("Next step: "+next.Purpose, next.Commands)
+	if len(next.Undo) > 0 {
+		section("  To go back:", next.Undo)
+	}
+	if len(later) > 0 {
+		p.Printf("\nLater steps (run isthmus migrate again before each):\n")
+	}
+	for i, step := range later {
+		section("  "+strconv.Itoa(i+2)+". "+step.Purpose, step.Commands)
+	}
 }

@@ -19,7 +19,10 @@ import (
 	"github.com/spf13/cobra"
 	"sigs.k8s.io/yaml"
 
+	"isthmus.dev/isthmus/api/admin"
 	"isthmus.dev/isthmus/cmd/isthmus/internal/clitest"
+	"isthmus.dev/isthmus/cmd/isthmus/internal/injectors"
+	"isthmus.dev/isthmus/cmd/isthmus/internal/kubelist"
 	"isthmus.dev/isthmus/cmd/isthmus/internal/migrate"
 	"isthmus.dev/isthmus/cmd/isthmus/internal/report"
 	"isthmus.dev/isthmus/cmd/isthmus/internal/resource"
@@ -35,17 +38,20 @@ const exitFindings = 79
 // istioCluster is a Kubernetes cluster with Istio. A nil one is not selected.
 type istioCluster struct {
 	istioinstall.Configuration
-	objects string // YAML
-	pods    []istioinstall.Pod
-	limits  []string
+	objects   string // YAML
+	pods      []istioinstall.Pod
+	denied    []string
+	trust     *admin.TrustStatusResponse
+	injectors injectors.State
+	values    map[string]any
 }
 
 func (c *istioCluster) read(context.Context, cli.Kubernetes, string, mesh.ClusterDomain) (*resource.Cluster, error) {
 	objects, findings := config.DecodeForKubernetes([]config.File{{Data: []byte(c.objects)}}, "")
 	var analyzed analyze.Cluster
-	out := &resource.Cluster{Meshed: c.pods, Limits: c.limits}
+	out := &resource.Cluster{}
 	for _, o := range objects {
-		analyzed.Updates, out.Names = append(analyzed.Updates, mesh.SetObject{Name: o.ID(), Value: o.Value}), append(out.Names, o.ID())
+		analyzed.Updates = append(analyzed.Updates, mesh.SetObject{Name: o.ID(), Value: o.Value})
 	}
 	for _, p := range c.pods {
 		w := &mesh.Workload{Name: mesh.WorkloadName{Namespace: p.Namespace, Name: p.Name}, Labels: map[string]string{"app": p.Name}}
@@ -71,8 +77,9 @@ func (c *istioCluster) runWithStderr(t testing.TB, stdin string, args ...string)
 	}
 	var out, errs strings.Builder
 	streams := cli.Config{In: strings.NewReader(stdin), Out: &out, Err: &errs, Env: func(string) string { return "" }, DefaultSocket: "/none"}
+	streams.Tunnel = func(cli.Kubernetes) (cli.Tunnel, error) { return cli.Tunnel{}, errors.New("no control plane") }
 	code = cli.Run(t.Context(), streams, clitest.Root(func(g *cli.Globals) []*cobra.Command {
-		return resource.Commands(g, resource.Config{Analyze: analyze.Alone, Kubernetes: c.read})
+		return resource.Commands(g, resource.Config{Analyze: analyze.Alone, Kubernetes: c.read, Pods: kubelist.CompiledPods, Migration: c.migration})
 	}), args)
 	if code != 0 && code != exitFindings {
 		t.Fatalf("%v: exit %d: %s", args, code, errs.String())
@@ -258,7 +265,7 @@ func TestMigrateFollowsAMove(t *testing.T) {
 	plan := expect("bank=ready shop=ready", "Install Isthmus")
 	var want map[string]any
 	if err := yaml.Unmarshal(fmt.Appendf(nil, `{values: {injection: {istioLabel: false}, proxy: {concurrency: 2}}, spec: {
-		outboundTrafficPolicy: {mode: REGISTRY_ONLY}, trustDomainAliases: [corp.example], trustIstio: {corp.example: [%q]}}}`,
+		routeByHost: true, outboundTrafficPolicy: {mode: REGISTRY_ONLY}, trustDomainAliases: [corp.example], trustIstio: {corp.example: [%q]}}}`,
 		c.Root.Text), &want); err != nil {
 		t.Fatal(err)
 	}
@@ -266,13 +273,16 @@ func TestMigrateFollowsAMove(t *testing.T) {
 		t.Errorf("(-want +got):\n%s", diff)
 	}
 	c.install()
+	c.trust = &admin.TrustStatusResponse{}
 	c.Settings = []byte(`{"metadata": {"annotations": {"a": "b"}}, "spec": {"loadHosts": "All"}}`)
-	expect("bank=blocked shop=blocked", "Resolve")
+	expect("bank=blocked shop=blocked", "Apply the MeshSettings")
 	c.apply(t)
 	if stored := string(c.Settings); !strings.Contains(stored, `"loadHosts":"All"`) || !strings.Contains(stored, `{"a":"b"}`) {
 		t.Errorf("the user's settings are lost: %s", stored)
 	}
-	if plan = expect("bank=blocked shop=blocked", "Resolve"); !strings.Contains(plan.IstioChanges[0], "add east.mesh.example to") {
+	expect("bank=blocked shop=blocked", "trust root certify")
+	c.certify(t)
+	if plan = expect("bank=blocked shop=blocked", "patch configmap"); !strings.Contains(plan.IstioChanges[0], "add east.mesh.example to") {
 		t.Errorf("changes in Istio: %q", plan.IstioChanges)
 	}
 	c.addAlias()
@@ -284,7 +294,7 @@ func TestMigrateFollowsAMove(t *testing.T) {
 	c.pods[2].Role = istioinstall.IsthmusUnlabelled
 	expect("bank=ready shop=blocked", "bank")
 	c.pods[2].Role, c.pods[0].Role = istioinstall.Isthmus, istioinstall.IstioIngress
-	expect("bank=ready shop=moved", "gateways")
+	expect("bank=ready shop=moved", "pod/a with the label isthmus.dev/inject=enabled")
 	c.pods[0].Role = istioinstall.Isthmus
 	expect("bank=moved shop=moved", "Istio can be removed")
 	c.MeshConfigs = nil
@@ -309,7 +319,7 @@ func TestMigrateIsNeverReadyOnBadInput(t *testing.T) {
 		"may not get":     {func(c *istioCluster) { c.MeshConfigs[0].Err = forbidden }, "forbidden", true},
 		"may not list":    {func(c *istioCluster) { c.Unlisted = forbidden }, "forbidden", true},
 		"no MeshSettings": {func(c *istioCluster) { c.Settings, c.SettingsErr = nil, forbidden }, "forbidden", true},
-		"no pods":         {func(c *istioCluster) { c.limits = []string{"no permission"} }, "no permission", true},
+		"no pods":         {func(c *istioCluster) { c.denied = []string{"pods"} }, "no permission", true},
 		"no meshConfig":   {func(c *istioCluster) { c.MeshConfigs = nil }, "no meshConfig", true},
 		"revisions": {func(c *istioCluster) { c.MeshConfigs = append(c.MeshConfigs, revision("istio-next", "")) },
 			"differ in outboundTrafficPolicy, trustDomain", true},
@@ -368,9 +378,8 @@ spec:
 `+istioObject("security", "PeerAuthentication", "shop", "a", "{mtls: {mode: STRICT}}"))
 	got, _ := json.Marshal([]any{states, plan.HelmValues, plan.MeshSettings["spec"], plan.Warnings[0].Path})
 	const want = `["shop=ready",{"cni":{"enabled":true},"injection":{"istioLabel":false}},` +
-		`{"accessLogFile":"/dev/stdout","rootNamespace":"mesh"},"connectTimeout"]`
-	if notes := strings.Join(plan.Differences, "\n"); string(got) != want || !strings.Contains(notes, "enableAutoMtls") ||
-		!strings.Contains(notes, "egress gateway") || strings.Contains(notes, "JWKS") {
+		`{"accessLogFile":"/dev/stdout","rootNamespace":"mesh","routeByHost":true},"connectTimeout"]`
+	if notes := strings.Join(plan.Unchecked, "\n"); string(got) != want || !strings.Contains(notes, "running pods") {
 		t.Errorf("got  %s\nwant %s\n%s", got, want, notes)
 	}
 }
@@ -386,6 +395,7 @@ func TestMigrateEnablesWhatEnvoyFiltersNeed(t *testing.T) {
       '@type': type.googleapis.com/envoy.extensions.http.header_formatters.preserve_case.v3.PreserveCaseFormatterConfig}}}}}}}}]}}`
 	plan, states := (&istioCluster{}).plan(t, filters)
 	want := map[string]any{
+		"routeByHost":   true,
 		"luaNamespaces": []any{"shop"}, "defaultConfig": map[string]any{"proxyHeaders": map[string]any{"preserveHttp1HeaderCase": true}},
 	}
 	if diff := cmp.Diff(want, plan.MeshSettings["spec"]); diff != "" || states != "shop=ready" {

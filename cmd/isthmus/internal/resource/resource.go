@@ -7,6 +7,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"isthmus.dev/isthmus/cmd/isthmus/internal/migrate"
 	"isthmus.dev/isthmus/config"
 	"isthmus.dev/isthmus/internal/cli"
 	"isthmus.dev/isthmus/internal/istioinstall"
@@ -20,6 +21,10 @@ type Config struct {
 	// Kubernetes reads a cluster from its API server. If RBAC forbids reading all namespaces, it reads the named one.
 	// An empty domain means that of the installed control plane.
 	Kubernetes func(ctx context.Context, from cli.Kubernetes, namespace string, domain mesh.ClusterDomain) (*Cluster, error)
+	// Pods compiles the Pods among some objects.
+	Pods func(objects []map[string]any) []config.Object
+	// Migration reads a cluster for migrate.
+	Migration func(ctx context.Context, from cli.Kubernetes, istioNamespaces []string, domain mesh.ClusterDomain) (migrate.Input, error)
 }
 
 // Cluster is a Kubernetes cluster that has been read for analysis.
@@ -34,10 +39,6 @@ type Cluster struct {
 	Findings func(namespace string) []mesh.Finding
 	// Planned returns the findings that applying some objects would bring.
 	Planned func(set []config.Object) []mesh.Finding
-	// Names are those of the Services and configuration objects.
-	Names []mesh.ObjectName
-	// Meshed are the pods of Istio and of Isthmus.
-	Meshed []istioinstall.Pod
 	// Istio reads Istio's mesh-wide configuration; nil means that there is none.
 	Istio func(ctx context.Context, namespaces []string) istioinstall.Configuration
 }

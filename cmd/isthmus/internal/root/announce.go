@@ -20,7 +20,7 @@ var changing = []string{
 	"machine revoke", "machine token create", "machine token revoke",
 	"route set-weight", "route undo", "secret create tls", "secret delete", "service export", "service unexport",
 	"trust abort", "trust authority backup", "trust authority recovery", "trust authority restore", "trust authority transfer",
-	"trust resume", "trust root csr", "trust root import", "trust root remove", "trust root retry", "trust rotate",
+	"trust resume", "trust root certify", "trust root csr", "trust root import", "trust root remove", "trust root retry", "trust rotate",
 }
 
 // announceContext makes the changing commands name the kubeconfig context that they use by default, before any confirmation.

@@ -22,7 +22,7 @@ func newTrustRoot(g *cli.Globals) *cobra.Command {
 	c := &cobra.Command{
 		Use: "root", Short: "Have a corporate CA certify the root CA", Example: "  isthmus --context east trust root csr > root.csr",
 	}
-	c.AddCommand(newRootCSR(g), newRootImport(g), newRootRemove(g), newRootRetry(g))
+	c.AddCommand(newRootCSR(g), newRootImport(g), newRootCertify(g), newRootRemove(g), newRootRetry(g))
 	return c
 }
 
@@ -106,23 +106,27 @@ that waits for this certificate continues. Run this command on the authority clu
 				return err
 			}
 			return withRoots(c.Context(), g, func(ctx context.Context, roots rootadmin.RootCertificationClient) error {
-				r, err := roots.ImportRootChain(ctx, &rootadmin.ImportRootChainRequest{Certificates: ders})
-				if err != nil {
-					return err
-				}
-				doc := importDoc{r.GetRootId(), r.GetIssuer(), r.GetCorporateRoot(), stamp(r.GetNotAfterUnix()), output.OrEmpty(r.GetWarnings())}
-				return g.Printer.Print(output.View{Doc: doc, Names: []string{"root/" + doc.RootID}, Text: func(p *output.Printer) {
-					p.Printf("root %s is certified by %s under %s until %s\n",
-						doc.RootID, output.Clean(doc.Issuer), output.Clean(doc.CorporateRoot), orDash(doc.NotAfter))
-					for _, warning := range doc.Warnings {
-						p.Progressf("warning: %s", output.Clean(warning))
-					}
-				}})
+				return importChain(ctx, g, roots, ders)
 			})
 		},
 	}
 	c.Flags().StringArrayVarP(&files, "filename", "f", nil, "file with certificates, - for stdin; repeatable")
 	return c
+}
+
+func importChain(ctx context.Context, g *cli.Globals, roots rootadmin.RootCertificationClient, ders [][]byte) error {
+	r, err := roots.ImportRootChain(ctx, &rootadmin.ImportRootChainRequest{Certificates: ders})
+	if err != nil {
+		return err
+	}
+	doc := importDoc{r.GetRootId(), r.GetIssuer(), r.GetCorporateRoot(), stamp(r.GetNotAfterUnix()), output.OrEmpty(r.GetWarnings())}
+	return g.Printer.Print(output.View{Doc: doc, Names: []string{"root/" + doc.RootID}, Text: func(p *output.Printer) {
+		p.Printf("root %s is certified by %s under %s until %s\n",
+			doc.RootID, output.Clean(doc.Issuer), output.Clean(doc.CorporateRoot), orDash(doc.NotAfter))
+		for _, warning := range doc.Warnings {
+			p.Progressf("warning: %s", output.Clean(warning))
+		}
+	}})
 }
 
 // readCertificates returns only the certificates of the files, so that a private key in them stays on this machine.

@@ -1,0 +1,278 @@
+package migrate
+
+import (
+	"cmp"
+	"fmt"
+	"regexp"
+	"slices"
+	"strings"
+
+	"sigs.k8s.io/yaml"
+
+	"isthmus.dev/isthmus/config"
+	"isthmus.dev/isthmus/internal/istiotrust"
+	"isthmus.dev/isthmus/internal/output"
+	"isthmus.dev/isthmus/internal/several"
+	"isthmus.dev/isthmus/mesh"
+)
+
+// Step is one step of a move. It may run once the steps before it have finished.
+type Step struct {
+	// ID is the kind of step. Namespace is set for the kinds that move pods.
+	ID        string `json:"id"`
+	Namespace string `json:"namespace,omitempty"`
+	// Context is the kubectl context of the cluster that the commands change; empty for the current one of --kubeconfig.
+	Context string `json:"context"`
+	Purpose string `json:"purpose"`
+	// Commands are lines for a POSIX shell. Without any, Purpose says what to do.
+	Commands []string `json:"commands"`
+	// Undo reverts the step, once the later steps are reverted.
+	Undo []string `json:"undo,omitempty"`
+}
+
+// The values of Step.ID, in the order of a move.
+const (
+	stepInstall  = "install"
+	stepSettings = "settings"
+	stepCertify  = "certify"
+	stepAlias    = "alias"
+	stepMove     = "move"
+	stepReplace  = "replace"
+	stepTakeOver = "take-over"
+	stepWait     = "wait"
+	stepRemove   = "remove-istio"
+	stepDistrust = "distrust"
+)
+
+// The names of a new installation come from the user's shell, which stops if they are not set.
+const clusterVariable, federationVariable = `"${CLUSTER:?}"`, `"${FEDERATION:?}"`
+
+const patience = "--timeout=10m"
+
+var shellSafe = regexp.MustCompile(`^[\w@%+=:,./-]+$`)
+
+// command returns a shell line that addresses the planned cluster.
+func (p *planner) command(program string, args ...string) string {
+	words, contextFlag := []string{program}, "--context"
+	if program == "helm" {
+		contextFlag = "--kube-context"
+	}
+	if p.input.Kubeconfig != "" {
+		words = append(words, "--kubeconfig", p.input.Kubeconfig)
+	}
+	if p.input.Context != "" {
+		words = append(words, contextFlag, p.input.Context)
+	}
+	return strings.Join(output.Map(append(words, args...), func(word string) string {
+		if shellSafe.MatchString(word) {
+			return word
+		}
+		return "'" + strings.ReplaceAll(word, "'", `'\''`) + "'"
+	}), " ")
+}
+
+func (p *planner) kubectl(namespace string, args ...string) string {
+	return p.command("kubectl", append([]string{"-n", namespace}, args...)...)
+}
+
+// isthmus returns a command that reads Istio's namespace.
+func (p *planner) isthmus(args ...string) string {
+	for _, namespace := range p.in.Named {
+		args = append(args, "--istio-namespace", namespace)
+	}
+	return p.command("isthmus", args...)
+}
+
+func (p *planner) applyCommand() string {
+	return p.isthmus("migrate", "-o", "yaml") + " | " + p.command("kubectl", "apply", "-f", "-")
+}
+
+func setFlags(values fields) (args []string) {
+	for _, path := range leaves(values, "") {
+		value := fmt.Sprint(at(values, path))
+		if strings.Contains(value, ",") {
+			value = "{" + value + "}"
+		}
+		args = append(args, "--set", path+"="+value)
+	}
+	return args
+}
+
+// step appends a step. The result is valid until the next call.
+func (p *planner) step(id, purpose string, commands ...string) *Step {
+	p.Steps = append(p.Steps, Step{ID: id, Context: p.input.Context, Purpose: purpose, Commands: output.OrEmpty(commands)})
+	return &p.Steps[len(p.Steps)-1]
+}
+
+// await adds a blocker of all namespaces that a step resolves.
+func (p *planner) await(step string, blockers ...mesh.Finding) {
+	p.Blockers, p.awaited = append(p.Blockers, blockers...), p.awaited+len(blockers)
+	p.due[step] = p.due[step] || len(blockers) > 0
+}
+
+// planSteps lists the remaining steps, as far as no blocker stands before them. It returns what to do if there is none.
+func (p *planner) planSteps() (otherwise string) {
+	switch {
+	case len(p.Blockers) > p.awaited:
+		return "Resolve what blocks all namespaces, and run this command again."
+	case !p.input.InCluster:
+		return "Resolve any blockers, then run isthmus migrate on the cluster, without files."
+	}
+	p.prepareSteps()
+	blocked := false
+	for _, n := range p.inOrder() {
+		if len(n.Blockers) > 0 || n.BlockedBy != "" {
+			blocked = true
+		} else if p.hasIstio {
+			p.moveSteps(n)
+		}
+	}
+	if !blocked || !p.hasIstio {
+		p.removalSteps()
+	}
+	if blocked || len(p.Blockers) > 0 {
+		return "Resolve the remaining blockers, and run this command again."
+	}
+	return "None: the cluster has no Istio."
+}
+
+func (p *planner) prepareSteps() {
+	fresh := p.hasIstio && !p.in.Installed
+	if fresh {
+		p.step(stepInstall, "Install Isthmus beside Istio. First set CLUSTER to a name for this cluster and FEDERATION to a DNS name "+
+			"for the mesh, and export ISTHMUS_REGISTRY and ISTHMUS_TAG.",
+			p.isthmus(append([]string{"install"}, setFlags(p.HelmValues)...)...)+" --cluster "+clusterVariable+" --federation "+federationVariable,
+		).Undo = []string{p.command("isthmus", "uninstall", "--yes")}
+	}
+	if fresh || p.due[stepSettings] {
+		p.step(stepSettings, "Apply the MeshSettings, with which Isthmus trusts Istio's workloads.", p.applyCommand())
+	}
+	if p.due[stepCertify] {
+		p.step(stepCertify, "Have Istio's CA certify the Isthmus root CA.", p.isthmus("trust", "root", "certify"))
+	}
+	for _, r := range p.withoutAlias {
+		p.aliasStep(r)
+	}
+}
+
+// aliasStep edits the ConfigMap itself, because the chart and the values that installed Istio are unknown.
+func (p *planner) aliasStep(r *revision) {
+	const unnamed = "CLUSTER.FEDERATION"
+	own := cmp.Or(p.in.TrustDomain, unnamed)
+	purpose := "Add " + own + " to " + aliasesKey + " in Istio's meshConfig. Istio's sidecars then close their open TCP connections."
+	if r.Namespace == aksNamespace {
+		p.step(stepAlias, purpose+" On AKS, edit the revision's shared ConfigMap.")
+		return
+	}
+	patch := func(meshConfig string) string {
+		return p.kubectl(r.Namespace, "patch", "configmap", r.Name, "-p", string(encoded(with(nil, "data.mesh", meshConfig))))
+	}
+	changed, _ := yaml.Marshal(merged(r.written, fields{aliasesKey: []any{own}})) // decoded JSON always encodes
+	p.step(stepAlias, purpose+" Also add it to the values that install Istio.",
+		strings.ReplaceAll(patch(string(changed)), unnamed, "'"+clusterVariable+"."+federationVariable+"'")).Undo = []string{patch(r.Text)}
+}
+
+// inOrder puts a namespace that has started first, and those with gateways last.
+func (p *planner) inOrder() []*Namespace {
+	rank := func(n *Namespace) int {
+		if n.IsthmusPods > 0 {
+			return 0
+		}
+		return 1 + min(n.gateways, 1)
+	}
+	return slices.SortedStableFunc(slices.Values(p.Namespaces), func(a, b *Namespace) int { return rank(a) - rank(b) })
+}
+
+// script is the commands of a step, and those that revert it.
+type script struct{ do, undo []string }
+
+func (s *script) add(do, undo string) { s.do, s.undo = append(s.do, do), append(s.undo, undo) }
+
+// restoring returns the argument of kubectl label that gives a label its present value.
+func restoring(have labels, key string) string {
+	if value, set := have[key]; set {
+		return key + "=" + value
+	}
+	return key + "-"
+}
+
+const ourRevision = revisionLabel + "=" + istiotrust.Revision
+
+// moveSteps moves a namespace. It restarts only the workloads that have Istio's proxy.
+func (p *planner) moveSteps(n *Namespace) {
+	var s script
+	if have := labelsOf(p.find(config.KindNamespace, "", n.Name)); n.relabel {
+		s.add(p.command("kubectl", "label", "namespace", n.Name, injectionLabel+"-", ourRevision, "--overwrite"),
+			p.command("kubectl", "label", "namespace", n.Name, restoring(have, injectionLabel), restoring(have, revisionLabel), "--overwrite"))
+	}
+	var restart, rolling, manual []string
+	for _, w := range p.workloads[n.Name] {
+		patches := w.relabel.key != "" && w.fields != nil
+		if patches {
+			var before any
+			if value, set := w.labels[w.relabel.key]; set {
+				before = value
+			}
+			s.add(p.patchLabel(w, w.relabel.value), p.patchLabel(w, before))
+		}
+		switch {
+		case w.istio == 0, w.kind == "Job" && w.relabel.key == "": // a Job ends by itself
+		case w.provisionedFor() != "":
+			p.moveGateway(&s, n, w)
+			rolling = append(rolling, w.ref())
+		case !w.rolls() && w.relabel.key != "" && !patches:
+			manual = append(manual, w.ref()+" with the label "+w.relabel.key+"="+w.relabel.value)
+		case !w.rolls():
+			manual = append(manual, w.ref())
+		case patches:
+			rolling = append(rolling, w.ref())
+		default:
+			restart, rolling = append(restart, w.ref()), append(rolling, w.ref())
+		}
+	}
+	if line := p.kubectl(n.Name, append([]string{"rollout", "restart"}, restart...)...); len(restart) > 0 {
+		s.add(line, line)
+	}
+	if line := p.kubectl(n.Name, append([]string{"rollout", "status", patience}, rolling...)...); len(rolling) > 0 {
+		s.add(line, line)
+	}
+	if len(s.do) > 0 {
+		what := "the future pods"
+		if n.IstioPods > 0 {
+			what = output.Count(n.IstioPods, "pod")
+		}
+		step := p.step(stepMove, "Move "+what+" in "+n.Name+". Change the labels in your manifests too.", s.do...)
+		step.Namespace, step.Undo = n.Name, s.undo
+	}
+	if len(manual) > 0 {
+		p.step(stepReplace, "Recreate the pods in "+n.Name+" that no rollout replaces: "+several.Of(manual, 10)+".").Namespace = n.Name
+	}
+}
+
+// rolls reports whether a change of the template replaces all pods.
+func (w *workload) rolls() bool {
+	return w.fields != nil && at(w.fields, "spec.paused") != true && text(w.fields, "spec.updateStrategy.type") != "OnDelete" &&
+		number(w.fields, "spec.updateStrategy.rollingUpdate.partition") == 0
+}
+
+func (p *planner) patchLabel(w *workload, value any) string {
+	patch := with(nil, templatePaths[w.kind]+".metadata.labels", fields{w.relabel.key: value})
+	return p.kubectl(w.namespace, "patch", w.ref(), "-p", string(encoded(patch)))
+}
+
+// moveGateway hands a Gateway API Gateway to our provisioner. Without a revision of its own, it follows its namespace.
+func (p *planner) moveGateway(s *script, n *Namespace, w *workload) {
+	have, inherited := labelsOf(p.find(config.KindAPIGateway, n.Name, w.provisionedFor())), istiotrust.Revision
+	if !n.relabel {
+		inherited = labelsOf(p.find(config.KindNamespace, "", n.Name))[revisionLabel]
+	}
+	if ref := "gateway.gateway.networking.k8s.io/" + w.provisionedFor(); cmp.Or(have[revisionLabel], inherited) != istiotrust.Revision {
+		s.add(p.kubectl(n.Name, "label", ref, ourRevision, "--overwrite"),
+			p.kubectl(n.Name, "label", ref, restoring(have, revisionLabel), "--overwrite"))
+	}
+	managedBy := func(controller string) string {
+		label := "{.metadata.labels." + strings.ReplaceAll(managedLabel, ".", `\.`) + "}"
+		return p.kubectl(n.Name, "wait", patience, w.ref(), "--for=jsonpath="+label+"="+strings.ReplaceAll(controller, "/", "-"))
+	}
+	s.add(managedBy(mesh.GatewayController), managedBy(istiotrust.GatewayController))
+}
