@@ -84,6 +84,8 @@ func (z *Analyzer) Object(name mesh.ObjectName) []mesh.Finding {
 			a.rules(z.snapshot.Mesh.Defaults().Apply(v))
 		case *mesh.Service:
 			a.service(v)
+		case *mesh.Bypassed:
+			a.externalName(v)
 		case []*mesh.Service:
 			a.entry(v)
 		case *mesh.Export:

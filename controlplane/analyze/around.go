@@ -62,7 +62,7 @@ func (c *change) add(name mesh.ObjectName) {
 	case *mesh.Service:
 		c.host(own.LocalHost())
 		c.claims[name.Name+"."+name.Namespace], c.claims[v.Address.String()] = true, true
-	case *mesh.Export:
+	case *mesh.Export, *mesh.Bypassed:
 		c.host(own.LocalHost())
 	case []*mesh.Service:
 		for _, entry := range v {
@@ -140,6 +140,9 @@ func (c *change) rules(o *rule.Object) {
 // host adds a host, by both names of a service.
 func (c *change) host(h mesh.Host) {
 	c.hosts[h] = true
+	for _, alias := range c.snapshot.Aliases.Of(h) {
+		c.hosts[alias] = true
+	}
 	if service, _, ok := mesh.ParseHost(h); ok {
 		c.hosts[service.LocalHost()], c.hosts[service.ClusterSetHost()] = true, true
 	}

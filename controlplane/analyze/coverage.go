@@ -90,6 +90,11 @@ func (a *analysis) absentHost(name mesh.Host, at rule.Origin) {
 		a.coversNothing(name, at)
 		return
 	}
+	if target := a.snapshot.Aliases.Resolve(name); target != name {
+		a.warn(mesh.CodeNoHost, at, "use the host "+string(target)+", which needs a Service or a ServiceEntry",
+			"%s is an ExternalName for %s, so this host has no effect", name, target)
+		return
+	}
 	a.absent(a.hostAbsence(name), mesh.CodeNoHost, at, "service "+string(name), func() {
 		a.warn(mesh.CodeNoHost, at, a.meant(name), "service %s does not exist, so this host has no effect", name)
 	})

@@ -113,7 +113,7 @@ func (d *destinations) unlinked(t *rule.Traffic, namespace string, atGateway boo
 		if !d.first(to, resolvedOnce) {
 			return
 		}
-		h, rules := d.lookup(namespace)(to.Host)
+		h, rules := d.lookup(namespace)(d.snapshot.Aliases.Resolve(to.Host))
 		from := mesh.Port{Number: to.Port}
 		if h != nil && to.Port == 0 && len(h.Ports) > 0 {
 			from.Number = h.Ports[0].Number
@@ -185,6 +185,13 @@ func (d *destinations) missing(r translate.Resolved, namespace, effect string) {
 // missingService reports a destination that nothing defines. If it may be defined elsewhere, its subset is still checked
 // against the DestinationRules at hand.
 func (d *destinations) missingService(to *rule.Target, namespace, effect string) {
+	if target := d.snapshot.Aliases.Resolve(to.Host); target != to.Host {
+		d.absent(d.hostAbsence(target), mesh.CodeNoDestination, to.Origin, "service "+string(target), func() {
+			d.warn(mesh.CodeNoDestination, to.Origin, "create a Service or a ServiceEntry for "+string(target),
+				"%s is an ExternalName for %s, which no Service or ServiceEntry defines: %s", to.Host, target, effect)
+		})
+		return
+	}
 	level := d.hostAbsence(to.Host)
 	if !d.absentHosts[to.Host] {
 		d.absent(level, mesh.CodeNoDestination, to.Origin, "service "+string(to.Host), func() {

@@ -18,6 +18,9 @@ func (a *analysis) entry(all []*mesh.Service) {
 			a.enteredHost(s, at)
 		}
 	}
+	if len(all) > 0 && all[0].Outside != nil {
+		a.serviceEndpoints(all[0])
+	}
 	a.eastWestAddresses(all)
 }
 

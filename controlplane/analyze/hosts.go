@@ -16,6 +16,7 @@ type hostIndex struct {
 	views       cache[hostIn, *translate.Host]
 	rules       cache[rulesKey, rule.Effective]
 	assumed     cache[mesh.Host, *translate.Host]
+	routesOnly  cache[mesh.Host, *translate.Host]
 	covered     lazy[map[mesh.Host][]mesh.Host]
 	bySubset    cache[mesh.Host, *rule.Traffic]
 	claimants   cache[netip.Addr, []*translate.Host]
@@ -96,7 +97,7 @@ func (z *Analyzer) lookup(namespace string) translate.Lookup {
 		if h := z.hostIn(name, namespace); h != nil {
 			return h, z.rulesFor(h, namespace)
 		}
-		return nil, rule.Effective{}
+		return z.routesOnly(name), rule.Effective{}
 	}
 }
 

@@ -75,7 +75,7 @@ var istioMessages = []struct{ code, problem, note string }{
 	{"IST0147", "Pod with ´image: auto´ is not injected", noAutoImage},
 	{"IST0148", "Namespace is injected by default", "Injection always needs a label."},
 	{"IST0149", "Route on a JWT claim without a RequestAuthentication", ""},
-	{"IST0150", "Port name of an ExternalName Service", "ExternalName Services are not part of the mesh."},
+	{"IST0150", "Port name of an ExternalName Service", "An ExternalName Service is an alias, so the target's ports decide the protocol."},
 	{"IST0151", "EnvoyFilter with a relative operation", "Reported only if the anchor does not exist."},
 	{"IST0152", "EnvoyFilter misuses REPLACE", noEnvoyFilter},
 	{"IST0153", "EnvoyFilter misuses ADD", noEnvoyFilter},

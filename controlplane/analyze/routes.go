@@ -55,6 +55,10 @@ func (a *analysis) traffic(t *rule.Traffic, gated *rule.Gated, d *destinations) 
 	for i, name := range t.Hosts {
 		hosts := a.governed(name)
 		if len(hosts) == 0 {
+			if h := a.routedByHost(t, name); h != nil {
+				d.linked(t, h, name, a.object.Namespace)
+				continue
+			}
 			if gated == nil || inMesh(name) { // other hosts may be meant only for the gateways
 				a.absentHost(name, at(t.Origin, fmt.Sprintf("spec.hosts[%d]", i)))
 				d.absentHosts[name] = true

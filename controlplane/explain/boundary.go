@@ -12,7 +12,7 @@ import (
 
 // backend is the lookup for the targets of the caller's routes.
 func (q *question) backend(host mesh.Host) (*translate.Host, rule.Effective) {
-	return q.withRules(build.Host(q.Snapshot, host).AsBackend(q.view()))
+	return q.withRules(build.AnyHost(q.Snapshot, host).AsBackend(q.view()))
 }
 
 // destination returns what a target's Envoy cluster is made of.

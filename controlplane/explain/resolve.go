@@ -138,7 +138,7 @@ func (q *question) resolve() (netip.Addr, mesh.Host, error) {
 		}
 	}
 	for _, name := range candidates(asked, q.caller.Name.Namespace) {
-		host := mesh.Host(name)
+		host := q.Snapshot.Aliases.Resolve(mesh.Host(name))
 		if s := q.Snapshot.Services.At(serviceOf(host)); s != nil && s.Address.IsValid() {
 			return s.Address, host, nil
 		}
@@ -160,8 +160,10 @@ func (q *question) resolve() (netip.Addr, mesh.Host, error) {
 		similar(full, known, "'isthmus service list' shows the hosts; a service in another cluster must be exported to this one"))
 }
 
-// aliased returns the clusterset name for a global name without a Service, which has that name's address; else the host itself.
+// aliased returns the clusterset name for a global name without a Service, which has that name's address, and the target of an
+// ExternalName Service; else the host itself.
 func (q *question) aliased(host mesh.Host) mesh.Host {
+	host = q.Snapshot.Aliases.Resolve(host)
 	if name := serviceOf(host); q.Snapshot.Global.At(name) != nil && q.Snapshot.Services.At(name) == nil {
 		return name.ClusterSetHost()
 	}

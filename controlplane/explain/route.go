@@ -71,7 +71,7 @@ func (q *question) route(f *flow) ([]target, error) {
 	if err != nil {
 		return nil, err
 	}
-	linked, lost := q.linked(), slices.Concat(q.otherCallers(), q.lostRoutes(), q.skippedParts())
+	linked, lost := q.linkedAt(host.GetName()), slices.Concat(q.otherCallers(), q.lostRoutes(), q.skippedParts())
 	var rejected []Rejected
 	for _, o := range refused {
 		rejected = append(rejected, Rejected{subject(routeOrigin(linked, o.index), o.route), o.why})

@@ -2,6 +2,7 @@ package explain
 
 import (
 	"slices"
+	"strings"
 
 	"isthmus.dev/isthmus/controlplane/internal/backendtls"
 	"isthmus.dev/isthmus/controlplane/internal/topology"
@@ -208,4 +209,16 @@ func (q *question) zoneOrder(t target) (Origin, string) {
 		return originOf(lb.Origin), ", without zone preference"
 	}
 	return originOf(lb.Origin), ""
+}
+
+// linkedAt is linked for a virtual host, which may be that of an ExternalName Service.
+func (q *question) linkedAt(virtualHost string) []translate.Linked {
+	name, _, _ := strings.Cut(virtualHost, ":")
+	target, _ := q.governed(q.out.Host)
+	if q.door != nil || target == nil || q.Snapshot.Aliases.ByName.At(mesh.Host(name)) == nil {
+		return q.linked()
+	}
+	p, _ := target.Port(q.out.Port)
+	alias, rules := q.withRules(build.AnyHost(q.Snapshot, mesh.Host(name)))
+	return translate.Link(alias, p, rules, q.backend)
 }

@@ -37,16 +37,24 @@ func (h *Host) clusterName(port uint32, destination string) string {
 func DestinationsOf(h *Host, rules rule.Effective, find Lookup) []Destination {
 	var out []Destination
 	subsets := h.Destinations(rules)
+	if h.RoutesOnly {
+		subsets = nil
+	}
 	for _, p := range h.Ports {
 		for _, subset := range subsets {
 			out = append(out, Destination{h, p, subset, rules})
 		}
 	}
-	if find == nil || rules.Traffic == nil || len(h.Targets()) == 0 {
+	if find == nil || rules.Traffic == nil && len(h.Aliases) == 0 || len(h.Targets()) == 0 {
 		return out
 	}
 	for _, p := range h.Ports {
-		out = append(out, variantsOf(h, p, rules, find)...)
+		if rules.Traffic != nil {
+			out = append(out, variantsOf(h, p, rules, find)...)
+		}
+		for alias, of := range h.aliasesAt(p, rules.Caller) {
+			out = append(out, variantsOf(alias, p.ForRequests(), of, find)...)
+		}
 	}
 	return out
 }

@@ -35,6 +35,8 @@ type Self struct {
 	FailureDetection resilience.Profile
 	// Lax is set while strictGuards is off.
 	Lax bool
+	// Domain is the DNS domain of the cluster's Services.
+	Domain mesh.ClusterDomain
 
 	// TrustDomainAliases are those of MeshSettings, separated by spaces so that Self stays comparable.
 	TrustDomainAliases string
@@ -98,6 +100,13 @@ type Host struct {
 	AgentReadsSecrets bool
 	// NotGlobal is set if this cluster's Service sets [mesh.AnnotationGlobal] to false, and NamespaceNotGlobal if its Namespace does.
 	NotGlobal, NamespaceNotGlobal bool
+	// RoutesOnly is set for a name without endpoints: an ExternalName Service, or a host that only routes define. See alias.go.
+	RoutesOnly bool
+	// AliasOf is the target of an ExternalName Service, and Aliases are those with routes whose target is this host.
+	AliasOf mesh.Host
+	Aliases []*Host
+	// AliasedTargets are the hosts that its routes reach through ExternalName Services, sorted.
+	AliasedTargets []mesh.Host
 
 	// client is the path of the client's identity; see [Host.ForClient].
 	client string
@@ -211,6 +220,9 @@ func (h *Host) ForWorkload(view string, labels map[string]string) rule.Effective
 // Sees tells whether callers with a view know the host.
 func (h *Host) Sees(view string) bool {
 	namespace, _, _ := strings.Cut(view, "/")
+	if h.RoutesOnly && h.AliasOf == "" {
+		return h.seesRoutes(view)
+	}
 	return h.Outside.Sees(namespace) && h.Audience.Has(namespace) && !h.covered(view) &&
 		h.Self.Scope(view).ShowsTo(namespace, h.Service.Namespace, h.Name, h.Service.LocalHost())
 }
@@ -232,7 +244,7 @@ func (h *Host) Bare() bool {
 
 // Named tells whether the mesh's names have the host: not where Kubernetes has given it its address, and answers for it.
 func (h *Host) Named() bool {
-	if !h.ClusterSet && h.Exporters[0].Local == nil {
+	if h.RoutesOnly || !h.ClusterSet && h.Exporters[0].Local == nil {
 		return h.Alias.IsValid()
 	}
 	return h.VIP.IsValid() && (h.ClusterSet || !h.Exporters[0].Local.Address.IsValid())
@@ -289,6 +301,7 @@ func (h *Host) Targets() map[mesh.Host]bool {
 		}
 	}
 	h.addBackends(out)
+	h.addAliasTargets(out)
 	delete(out, h.Name)
 	return out
 }

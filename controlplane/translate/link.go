@@ -91,7 +91,7 @@ func Resolve(h *Host, p mesh.Port, t *rule.Target, rules rule.Effective, find Lo
 		r.lacks(MissingPermission, "%s", t.Refused)
 		return r
 	}
-	if h.isItself(t, rules) {
+	if !h.RoutesOnly && h.isItself(t, rules) {
 		return resolveAt(h, p, t, h, rules)
 	}
 	find = h.backends(rules, find)
@@ -100,6 +100,9 @@ func Resolve(h *Host, p mesh.Port, t *rule.Target, rules rule.Effective, find Lo
 		return resolveForExporter(h, p, t, backend, rules, find)
 	}
 	to, of := find(t.Host)
+	if to != nil && to.RoutesOnly {
+		return resolveAlias(h, p, t, to, rules, find)
+	}
 	if to.Dynamic() && h.Entered && rule.Covers(t.Host, h.Name) { // the name that the wildcard would resolve is h
 		to, of = h, rules
 	}

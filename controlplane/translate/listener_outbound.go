@@ -66,6 +66,9 @@ func catchAllListener(self mesh.ClusterName, f mesh.FederationName, closed bool,
 	if ranges != nil {
 		list := l.FilterChainMatcher.GetMatcherList()
 		l.FilterChains, list.Matchers = append(l.FilterChains, ranges.chains...), append(list.Matchers, ranges.branches...)
+		if closed && len(ranges.ports) > 0 {
+			l.FilterChains, l.FilterChainMatcher.OnNoMatch = append(l.FilterChains, ranges.portChains...), nested(byPort(nil, ranges.ports))
+		}
 	}
 	return l
 }

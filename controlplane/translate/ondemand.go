@@ -13,6 +13,7 @@ import (
 	proxysocketv3 "github.com/envoyproxy/go-control-plane/envoy/extensions/transport_sockets/proxy_protocol/v3"
 	rawv3 "github.com/envoyproxy/go-control-plane/envoy/extensions/transport_sockets/raw_buffer/v3"
 
+	"isthmus.dev/isthmus/internal/byhost"
 	"isthmus.dev/isthmus/mesh"
 	"isthmus.dev/isthmus/rule/resilience"
 	"isthmus.dev/isthmus/xds"
@@ -33,12 +34,15 @@ type OnDemand struct {
 	Except []netip.Addr
 	// Entries is set if ServiceEntries have virtual IPs. The agent replaces those with real addresses on unlisted ports.
 	Entries bool
+	// ByHost is set if the agent routes by Host and SNI, and NamedPorts are the ports on which it does.
+	ByHost     bool
+	NamedPorts []uint32
 }
 
 // Resources returns the catch-all listener, and the resources that lead to the agent and back.
 func (o OnDemand) Resources() Resources {
 	out := Resources{}
-	out.add(xds.ClusterType, xds.OnDemandCluster, agentCluster())
+	out.add(xds.ClusterType, xds.OnDemandCluster, agentCluster(xds.OnDemandCluster, mesh.OnDemandStat, corev3.ProxyProtocolConfig_V1))
 
 	first := catchAllListener(o.Self, o.Federation, o.Closed, o.Dialled, o.Ranges)
 	first.FilterChains = append(first.FilterChains, agentChain())
@@ -54,6 +58,13 @@ func (o OnDemand) Resources() Resources {
 		}
 		list.Matchers[0] = within(take(BlackHole), loopback) // virtual IPs are in Load
 		list.Matchers = slices.Insert(list.Matchers, before, o.toAgent())
+	}
+	if o.ByHost {
+		out.add(xds.ClusterType, byhost.Splitter, splitterCluster())
+		out.add(xds.ListenerType, byhost.Splitter, splitterListener(o.Closed))
+	}
+	if list := first.FilterChainMatcher.GetMatcherList(); o.ByHost && len(o.NamedPorts) > 0 {
+		list.Matchers = append(list.Matchers, namedPorts(o.NamedPorts))
 	}
 	out.add(xds.ListenerType, OutboundListener, first)
 
@@ -99,20 +110,20 @@ func fromAgent(l *listenerv3.Listener, name, socket string) *listenerv3.Listener
 	return l
 }
 
-func agentCluster() *clusterv3.Cluster {
+func agentCluster(name, stat string, header corev3.ProxyProtocolConfig_Version) *clusterv3.Cluster {
 	socket := &proxysocketv3.ProxyProtocolUpstreamTransport{
-		Config: &corev3.ProxyProtocolConfig{Version: corev3.ProxyProtocolConfig_V1},
+		Config: &corev3.ProxyProtocolConfig{Version: header},
 		TransportSocket: &corev3.TransportSocket{
 			Name: "envoy.transport_sockets.raw_buffer", ConfigType: &corev3.TransportSocket_TypedConfig{TypedConfig: pack(&rawv3.RawBuffer{})},
 		},
 	}
 	return &clusterv3.Cluster{
-		Name:                 xds.OnDemandCluster,
-		AltStatName:          mesh.OnDemandStat,
+		Name:                 name,
+		AltStatName:          stat,
 		ClusterDiscoveryType: &clusterv3.Cluster_Type{Type: clusterv3.Cluster_STATIC},
 		ConnectTimeout:       duration(resilience.GiveUpTimeout),
 		CircuitBreakers:      resilience.Breakers(),
-		LoadAssignment: &endpointv3.ClusterLoadAssignment{ClusterName: xds.OnDemandCluster, Endpoints: []*endpointv3.LocalityLbEndpoints{{
+		LoadAssignment: &endpointv3.ClusterLoadAssignment{ClusterName: name, Endpoints: []*endpointv3.LocalityLbEndpoints{{
 			LbEndpoints: []*endpointv3.LbEndpoint{lbEndpoint(agentSocket(xds.OnDemandSocket), "", nil, 1)},
 		}}},
 		TransportSocket: &corev3.TransportSocket{

@@ -29,6 +29,9 @@ func (h *Host) Views() []string {
 			}
 		}
 	}
+	for _, alias := range h.Aliases { // its shortest name is valid only there
+		all = append(all, alias.Service.Namespace)
+	}
 	if h.Self.Scope("") != nil { // a mesh-wide Sidecar: "." is the host's namespace for callers there, and gateways are exempt
 		all = append(all, h.Service.Namespace, mesh.SystemNamespace)
 	}

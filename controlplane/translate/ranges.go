@@ -21,11 +21,14 @@ import (
 type Ranges struct {
 	chains   []*listenerv3.FilterChain
 	branches []*branch
+	// ports select portChains for the connections that REGISTRY_ONLY would otherwise close.
+	ports      map[string]*choice
+	portChains []*listenerv3.FilterChain
 }
 
-// HasRanges reports whether any of the host's ServiceEntries lists an address range.
+// HasRanges reports whether any of the host's ServiceEntries lists an address range, or opens a port at every address.
 func (h *Host) HasRanges() bool {
-	return h.Outside != nil && len(h.Outside.Ranges) > 0 || slices.ContainsFunc(h.Rivals, (*Host).HasRanges)
+	return h.Outside != nil && len(h.Outside.Ranges) > 0 || len(h.openPorts()) > 0 || slices.ContainsFunc(h.Rivals, (*Host).HasRanges)
 }
 
 // rangesFor returns the host's ranges that apply to the clients of a view. A range that leads to the entry's endpoints could
@@ -68,11 +71,12 @@ func RangesWith(hosts []*Host, view string, find Lookup, closed map[mesh.Host][]
 		}
 		for _, p := range h.Ports {
 			if len(byLength) > 0 {
-				out.chains = append(out.chains, rangeChain(h, p, view, find))
+				out.chains = append(out.chains, rangeChain(h, p, h.Outside.KeepsDestination, view, find))
 			}
 		}
 	}
-	if len(out.chains)+len(out.branches) == 0 {
+	out.open(hosts, view, find)
+	if len(out.chains)+len(out.branches)+len(out.ports) == 0 {
 		return nil
 	}
 	namespace, _, _ := strings.Cut(view, "/")
@@ -117,10 +121,10 @@ func rangeChainName(h *Host, p mesh.Port) string { return RouteName(h.Name, p.Nu
 
 // rangeChain handles the connections to one port of a host's ranges. The catch-all listener inspects no bytes, so a port
 // without a declared protocol is TCP, and routes by SNI do not apply.
-func rangeChain(h *Host, p mesh.Port, view string, find Lookup) *listenerv3.FilterChain {
+func rangeChain(h *Host, p mesh.Port, keepsDestination bool, view string, find Lookup) *listenerv3.FilterChain {
 	c := &listenerv3.FilterChain{Name: rangeChainName(h, p)}
 	switch {
-	case h.Outside.KeepsDestination:
+	case keepsDestination:
 		proxy := tcpTo(mesh.StatName(p.Number, "", h.Name), Passthrough)
 		counting(proxy, hostCalls[mesh.TCP].connections)
 		c.Filters = []*listenerv3.Filter{filter("envoy.filters.network.tcp_proxy", proxy)}

@@ -26,23 +26,33 @@ func Routes(h *Host, p mesh.Port, rules rule.Effective, find Lookup) xds.Resourc
 	name := RouteName(h.Name, p.Number)
 	return link(name, (*routev3.RouteConfiguration)(nil), func(l *linker) {
 		l.text(routes.name, name)
-		at := l.open(routes.virtualHosts)
-		l.text(virtualHost.name, name)
-		l.fragment(h.domains())
 		all := Link(h, p, rules, find)
-		introduce(l, all, introductionAt(p))
-		writeBudgetScript(l, all)
-		var tunnels []Linked
-		if p.Protocol == mesh.HTTP {
-			tunnels = connect(all)
+		writeVirtualHost(l, name, h.domains(), p, all)
+		for alias, of := range h.aliasesAt(p, rules.Caller) {
+			if own := linkRules(alias, p, of, find); len(own) > 0 {
+				writeVirtualHost(l, RouteName(alias.Service.LocalHost(), p.Number), alias.aliasDomains(p, rules.Caller), p, own)
+				all = append(all, own...)
+			}
 		}
-		writeRoutes(l, p.Number, all, tunnels, nil)
-		l.close(at)
 		l.fragment(routesOfAll)
 		if slices.ContainsFunc(all, func(r Linked) bool { return r.Rule.Reply != nil }) {
 			l.fragment(replies)
 		}
 	})
+}
+
+func writeVirtualHost(l *linker, name string, domains rule.Fragment, p mesh.Port, all []Linked) {
+	at := l.open(routes.virtualHosts)
+	l.text(virtualHost.name, name)
+	l.fragment(domains)
+	introduce(l, all, introductionAt(p))
+	writeBudgetScript(l, all)
+	var tunnels []Linked
+	if p.Protocol == mesh.HTTP {
+		tunnels = connect(all)
+	}
+	writeRoutes(l, p.Number, all, tunnels, nil)
+	l.close(at)
 }
 
 // Numbers of the fields that are filled in when a route is linked.

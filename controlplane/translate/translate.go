@@ -10,6 +10,7 @@
 //	cluster.go, endpoint.go   CDS and EDS of a sidecar's outbound side
 //	listener_outbound.go      a listener for each virtual address and port
 //	ondemand.go               connections to hosts that a sidecar has not loaded
+//	byhost.go, alias.go       routing by Host and SNI; ExternalName Services and other hosts that have only routes
 //	dialled.go                workloads that are called by their own addresses
 //	outside.go                hosts outside of the mesh
 //	route.go                  RDS of the outbound side

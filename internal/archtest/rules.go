@@ -13,7 +13,7 @@ var Pure = []string{
 	"controlplane/translate/build", "controlplane/explain", "controlplane/allocate", "controlplane/analyze", "controlplane/stat", "controlplane/forecast", "controlplane/internal/drain", "controlplane/internal/attach", "controlplane/internal/owners", "controlplane/inject",
 	"controlplane/metric", "controlplane/telemetry", "proxy/bootstrap", "proxy/metrics", "trust/anchor", "trust/bundle", "trust/rotation", "xds", "demo/topology", "demo/story/meter",
 	"dashboard/view", "config/draft", "proxy/entry", "controlplane/trace", "controlplane/event", "controlplane/internal/edgeproxy",
-	"controlplane/internal/eligibility", "controlplane/internal/aliases",
+	"controlplane/internal/eligibility", "controlplane/internal/aliases", "controlplane/internal/routedhost",
 	"controlplane/internal/podslot", "internal/settings", "federation/internal/edition", "internal/tunnels", "controlplane/internal/backendtls",
 }
 

@@ -20,6 +20,7 @@ import (
 
 	"isthmus.dev/isthmus/controlplane/allocate"
 	"isthmus.dev/isthmus/controlplane/internal/podslot"
+	"isthmus.dev/isthmus/controlplane/internal/routedhost"
 	"isthmus.dev/isthmus/controlplane/world"
 	"isthmus.dev/isthmus/internal/limits"
 	"isthmus.dev/isthmus/internal/pmap"
@@ -284,8 +285,7 @@ func (c *Committer) observe(now time.Time) {
 		if name.IsRival() {
 			continue // it shares the address of its host
 		}
-		service := s.Services.At(name)
-		c.want(name.LocalHost(), service != nil && !service.Address.IsValid() && !service.Headless, "", now)
+		c.wantLocal(s, name, now)
 		c.wantSet(s, name, now)
 		c.services[name] = true
 	}
@@ -306,8 +306,28 @@ func (c *Committer) observe(now time.Time) {
 			c.services[name] = true
 		}
 	}
+	c.wantRouted(old, s, now)
 	if c.inherited == nil {
 		c.inherited = maps.Clone(c.services)
+	}
+}
+
+func (c *Committer) wantLocal(s *world.Snapshot, name mesh.ServiceName, now time.Time) {
+	service, host := s.Services.At(name), name.LocalHost()
+	c.want(host, service != nil && !service.Address.IsValid() && !service.Headless || routedhost.Is(s, host), "", now)
+}
+
+// wantRouted follows the names that need an address only for their routes.
+func (c *Committer) wantRouted(old, s *world.Snapshot, now time.Time) {
+	hosts := slices.Collect(pmap.Diff(old.Rules, s.Rules))
+	if old.Mesh != s.Mesh {
+		hosts = slices.AppendSeq(hosts, s.Rules.Keys())
+	}
+	for _, host := range hosts {
+		if routedhost.Is(old, host) != routedhost.Is(s, host) {
+			name, _ := mesh.ServiceOf(host)
+			c.wantLocal(s, name, now)
+		}
 	}
 }
 

@@ -137,6 +137,9 @@ func (t *tracker) follow(s *world.Snapshot) {
 	if !s.Rules.Same(old.Rules) || !s.Global.Same(old.Global) {
 		t.targets = nil
 	}
+	if !s.Aliases.ByName.Same(old.Aliases.ByName) {
+		t.targets, t.named = nil, nil
+	}
 	if t.named == nil || !s.Senders.Same(old.Senders) || !s.Fronts.Same(old.Fronts) || !s.Access.Same(old.Access) || s.Mesh != old.Mesh {
 		t.named = named(s)
 	}
@@ -147,7 +150,7 @@ func (t *tracker) follow(s *world.Snapshot) {
 func named(s *world.Snapshot) map[mesh.Host]bool {
 	out := map[mesh.Host]bool{}
 	for host := range s.Senders.Keys() {
-		out[host] = true
+		out[s.Aliases.Resolve(host)] = true
 	}
 	for _, front := range s.Fronts.All() {
 		for _, route := range front.Routes {
@@ -222,7 +225,7 @@ func imported(s *world.Snapshot, host mesh.Host) (mesh.ServiceName, bool) {
 }
 
 func targetsOf(s *world.Snapshot, host mesh.Host) map[mesh.Host]bool {
-	if h := build.Host(s, host); h != nil {
+	if h := build.AnyHost(s, host); h != nil {
 		return h.Targets()
 	}
 	return nil

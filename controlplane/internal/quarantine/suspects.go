@@ -93,7 +93,7 @@ func (src Source) suspects(r xds.Resource, hosts []mesh.Host) []suspect {
 	}
 	_, _, clusterHost, _ := translate.ClusterParts(r.Name)
 	for _, name := range hosts {
-		if h := build.Host(s, name); h != nil {
+		if h := build.AnyHost(s, name); h != nil {
 			list.addHost(h, name == clusterHost)
 		}
 	}

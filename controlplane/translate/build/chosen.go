@@ -129,6 +129,11 @@ func (p Plan) forSome(b *built, w *mesh.Workload, view string) *forSome {
 	labels := topology.Of(p.seen.Identity, p.seen.Injected(w))
 	rules, find, of := h.ForWorkload(view, labels), forClient(finder(p.hosts, view, labels), w), choice{view: view}
 	of.matches = rules.Chosen()
+	for _, alias := range h.Aliases {
+		if there := alias.ForWorkload(view, labels); there.Chosen() != "" {
+			of.matches += fmt.Sprintf("%s: %s", alias.Name, there.Chosen())
+		}
+	}
 	selected := rules.Selected() != ""
 	if b.varies {
 		of.client = h.ClientKey()
@@ -170,13 +175,13 @@ func (p Plan) forSome(b *built, w *mesh.Workload, view string) *forSome {
 		made.resources[xds.ClusterType] = append(made.resources[xds.ClusterType], translate.RemotePods(&h, rules)[xds.ClusterType]...)
 	}
 	for _, port := range h.Ports {
-		if !h.VIP.IsValid() || of.matches == "" {
+		if !h.Listens(port, rules) || of.matches == "" {
 			continue
 		}
 		if port.CarriesHTTP() {
 			made.resources[xds.RouteType] = append(made.resources[xds.RouteType], translate.Routes(&h, port, rules, find))
 		}
-		if !port.CarriesTCP() {
+		if !port.CarriesTCP() && !h.RoutesOnly {
 			continue
 		}
 		for _, at := range append(p.addressesWon(&h, port.Number, view), h.AtEachAddress()...) {

@@ -170,7 +170,7 @@ func (st *step) shared(h *translate.Host, rules rule.Effective, ns string) map[s
 		st.work.Clusters += uint64(len(clusters))
 	}
 	for _, p := range h.Ports {
-		if !h.VIP.IsValid() {
+		if !h.Listens(p, rules) {
 			continue
 		}
 		if p.CarriesHTTP() {

@@ -1,7 +1,6 @@
 package build
 
 import (
-	"cmp"
 	"iter"
 	"maps"
 	"math/bits"
@@ -33,6 +32,7 @@ type index struct {
 	// ranges, because these are not in ranges.
 	eager    hostSet
 	external externalIndex
+	byHost   byHostIndex
 	// entryNames are the DNS names of all ServiceEntries. Every sidecar has them, because any name can be one.
 	entryNames layers
 	entries    pmap.Map[mesh.Host, placed]
@@ -66,7 +66,8 @@ func (st *step) reindex(before Plan) {
 		}
 		x.base = c.apply(xds.State{})
 	}
-	if catchAllChanged || rangesChanged || before.ranged != st.ranged || st.old.Scopes != st.new.Scopes {
+	portsChanged := st.trackByHost(before.hosts)
+	if catchAllChanged || portsChanged || rangesChanged || before.ranged != st.ranged || st.old.Scopes != st.new.Scopes {
 		x.catchAlls = &sync.Map{}
 	}
 }
@@ -123,18 +124,7 @@ func (x *index) trackHosts(before, after pmap.Map[mesh.Host, built], changed map
 		}
 	}
 	x.eager = eager.Map()
-	domains := x.domains.Edit()
-	for domain, by := range moved {
-		had := *cmp.Or(x.domains.At(domain), new(int))
-		if n := had + by; n == 0 {
-			domains.Drop(domain)
-		} else if by != 0 {
-			domains.Put(domain, &n)
-		}
-		domainsChanged = domainsChanged || (had == 0) != (had+by == 0)
-	}
-	x.domains = domains.Map()
-	return domainsChanged
+	return addCounts(&x.domains, moved)
 }
 
 // namedOnDemand reports whether the agent learns the host's name by loading it. b may be nil.
@@ -190,7 +180,7 @@ func (st *step) trackEntryNames() {
 // catchAllKey is what the catch-all listener of a sidecar depends on, apart from the index.
 type catchAllKey struct {
 	catchAll
-	load, entries bool
+	load, entries, byHost bool
 }
 
 // onDemandCatchAll returns the catch-all listener and the way through the agent. load is whether the listener uses that way.
@@ -199,7 +189,7 @@ func (p Plan) onDemandCatchAll(key catchAllKey, except []netip.Addr) xds.State {
 		return cached.(xds.State)
 	}
 	o := translate.OnDemand{Self: key.self, Federation: key.federation, Closed: key.closed, Dialled: key.visible(), Ranges: key.ranges, Except: except}
-	o.Entries = key.entries
+	o.Entries, o.ByHost, o.NamedPorts = key.entries, key.byHost, p.index.byHost.ports
 	if key.load {
 		o.Load = p.index.ranges
 	}

@@ -265,6 +265,7 @@ func (p Plan) routes(next, had *ingress, c *change, reshaped map[mesh.Host]bool)
 			l := had.sites[key]
 			if l == nil || !l.of.Same(s) || relink || slices.ContainsFunc(l.targets, func(h mesh.Host) bool { return reshaped[h] }) {
 				l = link(way, s, next.labels, find)
+				l.targets = p.withAliased(l.targets)
 				changed++
 			}
 			next.sites[key], parts[i] = l, l.part
@@ -291,6 +292,9 @@ func (p Plan) routes(next, had *ingress, c *change, reshaped map[mesh.Host]bool)
 		for _, host := range a.Extension.Hosts() {
 			targets[mesh.Host(host)] = true
 		}
+	}
+	for _, host := range p.withAliased(slices.Collect(maps.Keys(targets))) {
+		targets[host] = true
 	}
 	known := next.targets
 	next.targets = make(map[mesh.Host]map[string][]string, len(targets))

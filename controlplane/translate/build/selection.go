@@ -8,6 +8,7 @@ import (
 
 	"isthmus.dev/isthmus/api/workload"
 	"isthmus.dev/isthmus/controlplane/translate"
+	"isthmus.dev/isthmus/internal/byhost"
 	"isthmus.dev/isthmus/internal/pmap"
 	"isthmus.dev/isthmus/mesh"
 	"isthmus.dev/isthmus/rule"
@@ -105,7 +106,7 @@ func (p Plan) Select(id mesh.ProxyID, demand *Demand, had Selection) (xds.State,
 		return all, Selection{own: own, takesAll: true}
 	case !demand.Guarded:
 		s = Selection{own: own, takesAll: true, catchAll: had.catchAll}
-		return xds.Union(all, p.selectCatchAll(&s, false)), s
+		return xds.Union(all, p.selectCatchAll(&s, demand, false)), s
 	}
 	s.from, s.hosts, s.index = selectedFrom{demand, scope, own.view, own.zone}, p.hosts, p.index
 	reselected := s.preload(id.Namespace, had) || s.affected(had) || s.shortNamesChanged(had)
@@ -115,7 +116,7 @@ func (p Plan) Select(id mesh.ProxyID, demand *Demand, had Selection) (xds.State,
 		s.renewEndpoints(p, had)
 	}
 	s.selectMembers(p, reselected)
-	catchAll := p.selectCatchAll(&s, true)
+	catchAll := p.selectCatchAll(&s, demand, true)
 	if !s.onDemand {
 		return xds.Union(all, catchAll, p.index.state, s.answers), s
 	}
@@ -123,13 +124,17 @@ func (p Plan) Select(id mesh.ProxyID, demand *Demand, had Selection) (xds.State,
 		p.index.base, s.members.state, s.state, own.state, own.chosen.secrets, own.calls.state, catchAll, p.index.state, s.answers, p.serviceRecords.of(own.workload)), s
 }
 
-func (p Plan) selectCatchAll(s *Selection, load bool) xds.State {
-	key, c := catchAllKey{s.own.rest, load, p.index.external.entryVIPs > 0}, &s.catchAll
+func (p Plan) selectCatchAll(s *Selection, demand *Demand, load bool) xds.State {
+	byHost := p.self.Protocols.RouteByHost && demand.Keys[byhost.Resource]
+	key, c := catchAllKey{s.own.rest, load, p.index.external.entryVIPs > 0, byHost}, &s.catchAll
 	if key.catchAll == (catchAll{}) {
 		key.catchAll = catchAllOf(p.seen)
 	}
 	if c.key != key || c.cache != p.index.catchAlls || !slices.Equal(c.except, s.except) {
 		c.key, c.cache, c.except, c.state = key, p.index.catchAlls, s.except, p.onDemandCatchAll(key, s.except)
+	}
+	if byHost {
+		return xds.Union(c.state, p.index.byHost.tables[key.closed]())
 	}
 	return c.state
 }
@@ -352,6 +357,7 @@ func (s *Selection) answer() {
 			answers[string(name)] = *part.answer
 		}
 	}
+	delete(answers, byhost.Resource) // see selectCatchAll
 	s.answerExternal(answers)
 	slices.Sort(s.loaded)
 	slices.SortFunc(s.except, netip.Addr.Compare)

@@ -69,7 +69,7 @@ func (st *step) mark() {
 		}
 	}
 	if failureDetection(st.old) != failureDetection(st.new) || !reflect.DeepEqual(st.old.Mesh.Owners(), st.new.Mesh.Owners()) ||
-		st.old.StrictGuards() != st.new.StrictGuards() || aliasesOf(st.old) != aliasesOf(st.new) ||
+		st.old.StrictGuards() != st.new.StrictGuards() || st.old.Mesh.Domain() != st.new.Mesh.Domain() || aliasesOf(st.old) != aliasesOf(st.new) ||
 		!sameSelf(st.old.Identity, st.new.Identity) || !slices.Equal(st.old.Roots(), st.new.Roots()) || st.old.Scopes != st.new.Scopes ||
 		st.old.Mesh.PathNormalization() != st.new.Mesh.PathNormalization() || st.old.Mesh.ProtocolSettings() != st.new.Mesh.ProtocolSettings() ||
 		!reflect.DeepEqual(st.old.Mesh.LocalityDefaults(), st.new.Mesh.LocalityDefaults()) ||
@@ -123,6 +123,7 @@ func (st *step) mark() {
 			st.endpoints[name.ClusterSetHost()] = true
 		}
 	}
+	st.markRoutesOnly(changed)
 	st.markSplits(changed)
 	st.markNamespaces(changed)
 	st.markReachability(changed)
@@ -295,7 +296,7 @@ func refer(referrers *pmap.Edit[mesh.Host, hostSet], target mesh.Host, put map[m
 }
 
 // make gives the present form of a host; nil if there is none.
-func (st *step) make(host mesh.Host) *translate.Host { return makeHost(st.new, st.self, host) }
+func (st *step) make(host mesh.Host) *translate.Host { return anyHost(st.new, st.self, host) }
 
 // Host is a host as the resources of its outbound side are made of it; nil if a snapshot has none of that name.
 func Host(s *world.Snapshot, host mesh.Host) *translate.Host { return makeHost(s, selfOf(s), host) }
@@ -306,7 +307,7 @@ func selfOf(s *world.Snapshot) translate.Self {
 	if s.Identity != nil {
 		self = translate.SelfOf(s.Identity, s.Root(), s.Scopes)
 	}
-	self.Localities = s.Mesh.LocalityDefaults()
+	self.Localities, self.Domain = s.Mesh.LocalityDefaults(), s.Mesh.Domain()
 	if roots := s.Roots(); len(roots) > 1 {
 		self.SecondRoot = roots[1]
 	}
@@ -386,7 +387,7 @@ func sameShape(a, b *translate.Host) bool {
 	if !slices.Equal(a.Audience, b.Audience) || (a.ZonePreference == nil) != (b.ZonePreference == nil) || !slices.EqualFunc(a.Rivals, b.Rivals, sameShape) {
 		return false
 	}
-	if a.ClusterSetIP != b.ClusterSetIP || a.Headless != b.Headless || a.Affinity != b.Affinity || !reflect.DeepEqual(a.Pods, b.Pods) {
+	if !sameAliases(a, b) || a.ClusterSetIP != b.ClusterSetIP || a.Headless != b.Headless || a.Affinity != b.Affinity || !reflect.DeepEqual(a.Pods, b.Pods) {
 		return false
 	}
 	if a.NotGlobal != b.NotGlobal || a.NamespaceNotGlobal != b.NamespaceNotGlobal || !reflect.DeepEqual(a.HostOwners, b.HostOwners) {

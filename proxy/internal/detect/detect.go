@@ -32,26 +32,44 @@ type Dialer func(socket string) (*relay.Conn, error)
 // Open returns the connection to Envoy that suits the client's protocol, and the client's bytes that are still to be sent on
 // it. first are those that the caller has read already.
 func (p Port) Open(client *relay.Conn, first []byte, dial Dialer) (server *relay.Conn, unsent []byte, err error) {
+	opaque := func() (*relay.Conn, error) { return dial(xds.LoadedSocket) }
+	return p.open(client, first, opaque, func(first []byte, found protocol) (*relay.Conn, []byte, error) {
+		if found == isTLS && !p.SNI {
+			return nil, first, nil
+		}
+		server, err := dial(inspectSocket)
+		return server, bytes.TrimLeft(first, "\r\n"), err
+	})
+}
+
+// diversion connects a client that sends HTTP or TLS. It returns no connection for one that is to be treated as opaque.
+type diversion func(first []byte, found protocol) (server *relay.Conn, unsent []byte, err error)
+
+func (p Port) open(client *relay.Conn, first []byte, opaque func() (*relay.Conn, error), divert diversion) (
+	server *relay.Conn, unsent []byte, err error,
+) {
 	defer func() { _ = client.SetReadDeadline(time.Time{}) }()
 	if p.Silence > 0 {
 		_ = client.SetReadDeadline(time.Now().Add(p.Silence)) // if it fails, so does the read
 	}
 	if len(first) == 0 && !relay.Readable(client) {
-		server, err = dial(xds.LoadedSocket)
+		server, err = opaque()
 		if err != nil || !relay.SpeaksFirst(client, server) {
 			return server, nil, err
 		}
 	}
 	first, found := p.read(client, first)
-	if found == isHTTP || found == isTLS && p.SNI {
-		if server != nil {
-			_ = server.Close() // it has carried no byte
+	if found != isOpaque {
+		var other *relay.Conn
+		if other, first, err = divert(first, found); other != nil || err != nil {
+			if server != nil {
+				_ = server.Close() // it has carried no byte
+			}
+			return other, first, err
 		}
-		server, err = dial(inspectSocket)
-		return server, bytes.TrimLeft(first, "\r\n"), err
 	}
 	if server == nil {
-		server, err = dial(xds.LoadedSocket)
+		server, err = opaque()
 	}
 	return server, first, err
 }

@@ -53,6 +53,14 @@ func (ls *Listeners) Port(to netip.AddrPort) (p Port, ok bool) {
 	return p, ok
 }
 
+// Socket names Envoy's socket for a connection to a listener, if its protocol is known to be TLS or else HTTP.
+func (ls *Listeners) Socket(to netip.AddrPort, tls bool) string {
+	if p, detects := ls.Port(to); detects && (!tls || p.SNI) {
+		return inspectSocket
+	}
+	return xds.LoadedSocket
+}
+
 // Apply returns the configuration that Envoy should get in place of state, whose xds.LoadedListener must have its full path.
 func (ls *Listeners) Apply(state xds.State) xds.State {
 	if changed, removed := xds.Diff(ls.last, state, xds.ListenerType); len(changed)+len(removed) > 0 {

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"isthmus.dev/isthmus/api/workload"
+	"isthmus.dev/isthmus/internal/byhost"
 	"isthmus.dev/isthmus/internal/hostindex"
 	"isthmus.dev/isthmus/xds"
 )
@@ -119,7 +120,7 @@ func (s *hostSet) update(state xds.State, now time.Time) (removes bool, err erro
 		} else if key == xds.OnDemandIndex {
 			removes = removes || !s.active // the sidecar has had every host
 			err = errors.Join(err, s.setIndex(m.GetIndex()))
-		} else if key != hostindex.ShortNamesKey {
+		} else if key != hostindex.ShortNamesKey && key != byhost.Resource {
 			s.describe(s.entry(key, now), &answer{host: m.Host, listeners: m.Listeners, routes: m.Routes}, now)
 		}
 	}

@@ -17,6 +17,7 @@ import (
 
 	"isthmus.dev/isthmus/api/workload"
 	"isthmus.dev/isthmus/internal/bell"
+	"isthmus.dev/isthmus/internal/byhost"
 	"isthmus.dev/isthmus/internal/firstload"
 	"isthmus.dev/isthmus/internal/hostindex"
 	"isthmus.dev/isthmus/proxy/internal/detect"
@@ -48,6 +49,8 @@ var (
 type Config struct {
 	// Dir has the Unix sockets that the agent shares with Envoy.
 	Dir string
+	// Namespace is the workload's. Without it, the sidecar does not route by host.
+	Namespace string
 	// Peers returns the remote addresses of the network namespace's TCP sockets; nil means the kernel's.
 	Peers func() (map[netip.Addr]bool, error)
 	// External is nil if the sidecar resolves no external names.
@@ -65,9 +68,14 @@ type Loader struct {
 	warn    rate.Sometimes
 	// detecting sends the connections to ports without a declared protocol through the agent too.
 	detecting detect.Listeners
+	// named are the connections that were routed by host, with the host's address, which no socket of the workload shows.
+	named splices
+	// splitting has the context of each connection to the splitter, by its ends.
+	splitting sync.Map
 
-	mu    sync.Mutex // guards the rest
-	hosts hostSet
+	mu        sync.Mutex // guards the rest
+	hosts     hostSet
+	directory directory
 	// aliases are by address. outdated is set if they have changed since the last Apply.
 	aliases  map[netip.Addr]*alias
 	outdated bool
@@ -144,6 +152,9 @@ func (l *Loader) Subscriptions(restart bool) (add, drop []string) {
 	if restart && l.cfg.External != nil {
 		add = append(add, hostindex.ShortNamesKey)
 	}
+	if restart && l.cfg.Namespace != "" {
+		add = append(add, byhost.Resource)
+	}
 	return add, drop
 }
 
@@ -156,6 +167,9 @@ func (l *Loader) scan(now time.Time) (ok bool) {
 	for address := range peers {
 		l.hosts.connected(address, now)
 		l.connectedExternal(address, now)
+	}
+	for _, address := range l.named.destinations() {
+		l.hosts.connected(address, now)
 	}
 	return err == nil
 }

@@ -13,15 +13,20 @@ import (
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/types/known/wrapperspb"
 
+	"isthmus.dev/isthmus/internal/byhost"
 	"isthmus.dev/isthmus/proxy/internal/loopback"
 	"isthmus.dev/isthmus/xds"
 )
 
+type hop struct{ typeURL, name, socket string }
+
 // hops are the resources that lead to the agent and back, with the file names of their Unix sockets.
-var hops = []struct{ typeURL, name, socket string }{
+var hops = []hop{
 	{xds.ClusterType, xds.OnDemandCluster, xds.OnDemandSocket},
 	{xds.ListenerType, xds.LoadedListener, xds.LoadedSocket},
 	{xds.ListenerType, xds.UnlistedListener, xds.UnlistedSocket},
+	{xds.ClusterType, byhost.Splitter, xds.OnDemandSocket},
+	{xds.ListenerType, byhost.Splitter, byhost.Socket},
 }
 
 type sockets struct {
@@ -32,8 +37,8 @@ type sockets struct {
 	withPath, withAddress moved
 }
 
-// moved caches the resources whose socket has been set, by name.
-type moved map[string]struct {
+// moved caches the resources whose socket has been set.
+type moved map[hop]struct {
 	from     string // the version of the original
 	resource xds.Resource
 }
@@ -49,7 +54,7 @@ func (l *Loader) ListenOn(network loopback.Network) (net.Listener, error) {
 	s.addresses = map[string]netip.AddrPort{xds.OnDemandSocket: listener.Addr().(*net.TCPAddr).AddrPort()}
 	s.gates = map[string]*loopback.Gate{}
 	for _, hop := range hops {
-		if hop.typeURL != xds.ListenerType {
+		if hop.typeURL != xds.ListenerType || hop.socket == byhost.Socket { // HTTP needs no resets
 			continue
 		}
 		gate, err := network.OpenGate()
@@ -92,6 +97,9 @@ func (l *Loader) setPath(m proto.Message, socket string) {
 }
 
 func (l *Loader) setAddress(m proto.Message, socket string) {
+	if !l.sockets.addresses[socket].IsValid() {
+		return
+	}
 	for _, a := range pipesOf(m) {
 		a.Address = loopback.EnvoyAddress(l.sockets.addresses[socket]).Address
 	}
@@ -118,10 +126,10 @@ func (m *moved) apply(state xds.State, change func(m proto.Message, socket strin
 		if !ok {
 			continue
 		}
-		cached := (*m)[hop.name]
+		cached := (*m)[hop]
 		if cached.from != r.Version {
 			cached.from, cached.resource = r.Version, edited(r, func(m proto.Message) { change(m, hop.socket) })
-			(*m)[hop.name] = cached
+			(*m)[hop] = cached
 		}
 		state = state.Apply(hop.typeURL, []xds.Resource{cached.resource}, nil)
 	}

@@ -79,9 +79,15 @@ func (l *Loader) Serve(ctx context.Context, listener net.Listener) error {
 
 // splice loads the host of one connection and hands the connection back to Envoy, or closes it.
 func (l *Loader) splice(ctx context.Context, client *relay.Conn) {
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
 	defer client.Close()
 	defer context.AfterFunc(ctx, func() { _ = client.Close() })()
 	in := bufio.NewReaderSize(client, headerSize)
+	if start, err := in.Peek(1); err == nil && start[0] == splitPrefix[0] {
+		l.spliceSplit(ctx, client, in)
+		return
+	}
 	line, err := in.ReadSlice('\n')
 	if err != nil {
 		return // the workload has closed it already
@@ -99,6 +105,10 @@ func (l *Loader) splice(ctx context.Context, client *relay.Conn) {
 		_ = l.fail(c.to.Addr().String(), err) // the workload sees the connection close
 		return
 	}
+	join(ctx, client, server, first)
+}
+
+func join(ctx context.Context, client, server *relay.Conn, first []byte) {
 	defer server.Close()
 	defer context.AfterFunc(ctx, func() { _ = server.Close() })()
 	relay.Join(client, server, first)
@@ -113,6 +123,9 @@ func (l *Loader) open(ctx context.Context, client *relay.Conn, first []byte, c e
 	dial := func(socket string) (*relay.Conn, error) { return l.dial(socket, c) }
 	if port, detects := l.detecting.Port(c.to); detects {
 		return port.Open(client, first, dial)
+	}
+	if t := l.tableFor(c.to); t != nil && socket == xds.UnlistedSocket {
+		return l.openByHost(ctx, t, client, first, c)
 	}
 	server, err := dial(socket)
 	return server, first, err

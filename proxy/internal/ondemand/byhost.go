@@ -1,0 +1,140 @@
+package ondemand
+
+import (
+	"bufio"
+	"context"
+	"encoding/binary"
+	"fmt"
+	"io"
+	"net/netip"
+	"time"
+
+	"isthmus.dev/isthmus/internal/byhost"
+	"isthmus.dev/isthmus/mesh"
+	"isthmus.dev/isthmus/proxy/internal/detect"
+	"isthmus.dev/isthmus/proxy/internal/relay"
+	"isthmus.dev/isthmus/xds"
+)
+
+// With routeByHost, a connection without a listener goes to that of the host which it names. The requests of one connection can
+// name several, so HTTP first passes Envoy's splitter, and returns with one connection for each Host.
+// See docs/design/xds.md#routing-by-host.
+
+const (
+	// closedSilence replaces the detection timeout under REGISTRY_ONLY, where a silent client would only be disconnected.
+	closedSilence = 15 * time.Second
+	// splitPrefix starts a PROXY protocol header of version 2 for TCP over IPv4. Two addresses and two ports follow.
+	splitPrefix = "\r\n\r\n\x00\r\nQUIT\n\x21\x11\x00\x0c"
+)
+
+// tableFor returns nil unless connections to a destination are routed by host.
+func (l *Loader) tableFor(to netip.AddrPort) *byhost.Table {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	t := l.directory.tableOf(l.hosts.state)
+	if t == nil || mesh.Virtual.Contains(to.Addr()) || byhost.LinkLocal.Contains(to.Addr()) {
+		return nil
+	}
+	_, listens := l.hosts.state.Get(xds.ListenerType, listenerName(to.Addr(), uint32(to.Port())))
+	if listens || !t.Has(byhost.HTTPPort, "", to.Port()) && !t.Has(byhost.TLSPort, "", to.Port()) {
+		return nil
+	}
+	return t
+}
+
+// openByHost is open for a destination without a listener. ctx must end with the connection.
+func (l *Loader) openByHost(ctx context.Context, t *byhost.Table, client *relay.Conn, first []byte, c ends) (*relay.Conn, []byte, error) {
+	port := detect.Port{Silence: t.Silence}
+	if t.RegistryOnly {
+		port.Silence = closedSilence
+	}
+	byAddress := func() (*relay.Conn, error) { return l.dial(xds.UnlistedSocket, c) }
+	return port.OpenNamed(client, first, byAddress, func(o detect.Opening) (*relay.Conn, error) {
+		switch {
+		case !o.TLS && !t.Has(byhost.HTTPPort, "", c.to.Port()):
+			return nil, nil
+		case !o.Ordinary:
+			return l.dialHost(ctx, t, o, c)
+		}
+		l.splitting.Store(c, ctx)
+		context.AfterFunc(ctx, func() { l.splitting.CompareAndDelete(c, ctx) })
+		return l.dial(byhost.Socket, c)
+	})
+}
+
+// spliceSplit serves a connection from the splitter, all of whose requests have the same Host.
+func (l *Loader) spliceSplit(ctx context.Context, client *relay.Conn, in *bufio.Reader) {
+	header := make([]byte, len(splitPrefix)+12)
+	if _, err := io.ReadFull(in, header); err != nil || string(header[:len(splitPrefix)]) != splitPrefix {
+		return
+	}
+	fields := header[len(splitPrefix):]
+	c := ends{
+		from: netip.AddrPortFrom(netip.AddrFrom4([4]byte(fields)), binary.BigEndian.Uint16(fields[8:])),
+		to:   netip.AddrPortFrom(netip.AddrFrom4([4]byte(fields[4:])), binary.BigEndian.Uint16(fields[10:])),
+	}
+	// Envoy would keep the connection in its pool after the workload has closed its own. A failed read ends it in order.
+	workload, open := l.splitting.Load(c)
+	if !open {
+		return
+	}
+	defer context.AfterFunc(workload.(context.Context), func() { _ = client.SetReadDeadline(time.Unix(1, 0)) })()
+	first, _ := in.Peek(in.Buffered())
+	name, first, err := detect.Authority(client, first)
+	if err != nil {
+		return // the workload has given up the request
+	}
+	var server *relay.Conn
+	if t := l.tableFor(c.to); t != nil {
+		server, err = l.dialHost(ctx, t, detect.Opening{Name: name}, c)
+	}
+	if server == nil && err == nil {
+		server, err = l.dial(xds.UnlistedSocket, c)
+	}
+	if err != nil {
+		_ = l.fail(c.to.Addr().String(), err) // the splitter responds with an error
+		return
+	}
+	join(ctx, client, server, first)
+}
+
+// dialHost connects to the listener of a named host, which stays loaded until ctx ends. It returns no connection if the
+// client's address applies.
+func (l *Loader) dialHost(ctx context.Context, t *byhost.Table, o detect.Opening, c ends) (*relay.Conn, error) {
+	l.mu.Lock()
+	state := l.hosts.state
+	l.mu.Unlock()
+	for _, host := range candidates(t, state, l.cfg.Namespace, o.Name, c.to.Port(), o.TLS) {
+		e, err := l.use(host, netip.Addr{})
+		if e != nil {
+			err = l.await(ctx, e, func() bool { return e.loaded })
+		}
+		if err != nil {
+			return nil, fmt.Errorf("load %s: %w", host, err)
+		}
+		l.mu.Lock()
+		listener := l.directory.listener(l.hosts.state, host, c.to.Port())
+		l.mu.Unlock()
+		if o.TLS && !listener.opaque || !o.TLS && !listener.http {
+			continue
+		}
+		if !t.RegistryOnly && t.Has(byhost.Direct, host, 0) {
+			break
+		}
+		c.to = listener.at
+		l.named.enter(c)
+		context.AfterFunc(ctx, func() { l.named.leave(c) })
+		return l.dial(l.detecting.Socket(c.to, o.TLS), c)
+	}
+	return nil, nil
+}
+
+// destinations returns those of the open connections.
+func (s *splices) destinations() (out []netip.Addr) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for c := range s.passes {
+		out = append(out, c.to.Addr())
+	}
+	return out
+}

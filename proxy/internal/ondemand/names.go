@@ -1,0 +1,139 @@
+package ondemand
+
+import (
+	"bytes"
+	"encoding/json"
+	"fmt"
+	"net/netip"
+	"slices"
+	"strings"
+
+	listenerv3 "github.com/envoyproxy/go-control-plane/envoy/config/listener/v3"
+
+	"isthmus.dev/isthmus/api/workload"
+	"isthmus.dev/isthmus/internal/byhost"
+	"isthmus.dev/isthmus/mesh"
+	"isthmus.dev/isthmus/xds"
+)
+
+// directory finds a host's listener by its name. It follows the configuration only when a connection needs it.
+type directory struct {
+	table   *byhost.Table // nil unless the mesh routes by host
+	version string        // of table
+
+	state     xds.State
+	listeners map[string]hostListener // by listener name
+	byHost    map[string]hostListener // by HOST:PORT
+}
+
+type hostListener struct {
+	hostPort     string
+	at           netip.AddrPort
+	http, opaque bool // what it accepts
+}
+
+func (d *directory) tableOf(state xds.State) *byhost.Table {
+	if r, _ := state.Get(xds.OnDemandType, byhost.Resource); r.Version != d.version {
+		var m workload.OnDemand
+		d.version, d.table = r.Version, &byhost.Table{}
+		if r.Body.UnmarshalTo(&m) != nil || json.Unmarshal(m.ByHost, d.table) != nil {
+			d.table = nil // control planes up to 0.5.0 send an empty resource
+		}
+	}
+	return d.table
+}
+
+// listener returns that of a host and port, or the zero value.
+func (d *directory) listener(state xds.State, host string, port uint16) hostListener {
+	changed, removed := xds.Diff(d.state, state, xds.ListenerType)
+	d.state = state
+	if d.listeners == nil {
+		d.listeners = map[string]hostListener{}
+	}
+	for _, name := range slices.Concat(removed, changed) {
+		delete(d.listeners, name)
+		d.byHost = nil
+		if r, ok := state.Get(xds.ListenerType, name); ok {
+			d.listeners[name] = describeListener(r)
+		}
+	}
+	if d.byHost == nil {
+		d.byHost = map[string]hostListener{}
+		for _, l := range d.listeners {
+			if l.at.Compare(d.byHost[l.hostPort].at) > 0 { // a virtual IP is the highest of a host's addresses
+				d.byHost[l.hostPort] = l
+			}
+		}
+	}
+	return d.byHost[fmt.Sprintf("%s:%d", host, port)]
+}
+
+// describeListener returns the zero value for a listener that is not a host's. The default chain is named after host and port.
+func describeListener(r xds.Resource) hostListener {
+	at, err := netip.ParseAddrPort(strings.Replace(r.Name, "_", ":", 1))
+	l := &listenerv3.Listener{}
+	if err != nil || r.Body.UnmarshalTo(l) != nil {
+		return hostListener{}
+	}
+	http, opaque := bytes.Contains(r.Body.Value, []byte("envoy.filters.network.http_connection_manager")), l.FilterChainMatcher != nil
+	if !http && !opaque { // one pod of a headless import
+		return hostListener{}
+	}
+	return hostListener{l.GetDefaultFilterChain().GetName(), at, http, opaque}
+}
+
+// candidates returns the hosts that a Host header or an SNI can mean on a port, the strongest first. A name without any needs
+// no control plane.
+func candidates(t *byhost.Table, state xds.State, namespace, name string, port uint16, tls bool) (hosts []string) {
+	name, _, _ = strings.Cut(strings.ToLower(name), ":")
+	name, absolute := strings.CutSuffix(name, ".")
+	if _, err := netip.ParseAddr(name); err == nil || name == "" || len(name) > mesh.MaxObjectName {
+		return nil
+	}
+	name = mesh.ClusterDomain(t.ClusterDomain).Canonical(name)
+	service := name
+	if !absolute {
+		service = expand(name, namespace)
+	}
+	isRouted := func(host string) bool { return !tls && t.Has(byhost.Routed, host, port) }
+	isService := func(host string) bool {
+		_, domain, _ := strings.Cut(host, ".")
+		return !tls && mesh.IsSubdomain(host) && t.Has(byhost.Domain, domain, port) && !isRouted(host)
+	}
+	isEntry := func(host string) bool {
+		_, known := state.Get(xds.NameTableType, host)
+		return known && !isServiceName(host)
+	}
+	add := func(is func(string) bool, names ...string) {
+		hosts = append(hosts, slices.DeleteFunc(slices.Clone(names), func(host string) bool { return !is(host) })...)
+	}
+	if target, ok := t.Aliases[service]; ok {
+		add(isRouted, service)
+		add(isEntry, target)
+		service = target
+	}
+	add(isService, service)
+	covering := []string{name}
+	for _, rest, ok := strings.Cut(name, "."); ok && !isServiceName(name); _, rest, ok = strings.Cut(rest, ".") {
+		covering = append(covering, "*."+rest)
+	}
+	add(isEntry, covering...)
+	add(isRouted, covering...)
+	return hosts
+}
+
+func isServiceName(name string) bool {
+	_, _, ok := mesh.ParseHost(mesh.Host(name))
+	return ok
+}
+
+// expand returns the full form of a Service's short name, and any other name unchanged.
+func expand(name, namespace string) string {
+	switch labels := strings.Split(name, "."); {
+	case len(labels) == 1:
+		return string(mesh.ServiceName{Name: name, Namespace: namespace}.LocalHost())
+	case len(labels) == 2, len(labels) == 3 && labels[2] == "svc":
+		return string(mesh.ServiceName{Name: labels[0], Namespace: labels[1]}.LocalHost())
+	}
+	return name
+}
