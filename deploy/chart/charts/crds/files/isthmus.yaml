@@ -217,6 +217,11 @@ spec:
                         description: "The percentage of requests that are traced, unless a Telemetry sets one. 0 means the default, as in Istio. Default: 1."
                         nullable: true
                         x-kubernetes-preserve-unknown-fields: true
+                      zipkin:
+                        description: "Like a provider of type `zipkin`."
+                        nullable: true
+                        x-kubernetes-preserve-unknown-fields: true
+                        type: object
               defaultDestinationRuleExportTo:
                 description: "The namespaces that see a DestinationRule. Applies to DestinationRules without `exportTo`. Accepts namespace names, . for the object's own, * for all, or ~ for none. Default: *."
                 nullable: true
@@ -538,6 +543,11 @@ spec:
                       nullable: true
                       x-kubernetes-preserve-unknown-fields: true
                       type: object
+                    zipkin:
+                      description: "Makes all proxies read and write B3 headers. Needs no fields."
+                      nullable: true
+                      x-kubernetes-preserve-unknown-fields: true
+                      type: object
               failoverThreshold:
                 description: "The percentage of ready pods below which traffic spills over. From 0 to 100. Default: 50, within a region and on HTTP and gRPC ports."
                 nullable: true
@@ -567,6 +577,15 @@ spec:
                 nullable: true
                 x-kubernetes-preserve-unknown-fields: true
                 type: integer
+              gatewayNamespaces:
+                description: "The namespaces whose gateways also serve the Gateways of other namespaces, as those in `isthmus-system` always do. Any user who can create a pod there can serve those hosts. Default: `istio-system`, `istio-ingress`, `istio-egress`."
+                nullable: true
+                x-kubernetes-preserve-unknown-fields: true
+                type: array
+                items:
+                  nullable: true
+                  x-kubernetes-preserve-unknown-fields: true
+                  type: string
               global:
                 description: "`true` makes `cluster.local` names reach other clusters. Default: false."
                 nullable: true
@@ -658,12 +677,6 @@ spec:
                       nullable: true
                       x-kubernetes-preserve-unknown-fields: true
                       type: string
-              gatewayNamespaces:
-                nullable: true
-                x-kubernetes-preserve-unknown-fields: true
-                type: array
-                items:
-                  type: string
               luaNamespaces:
                 description: "The namespaces whose EnvoyFilters may have Lua, which can read the keys of the proxies that run it. Default: none."
                 nullable: true
@@ -715,6 +728,11 @@ spec:
                 nullable: true
                 x-kubernetes-preserve-unknown-fields: true
                 type: string
+              routeByHost:
+                description: "`true` makes sidecars route by `Host` and SNI where the destination address belongs to no service. Default: false."
+                nullable: true
+                x-kubernetes-preserve-unknown-fields: true
+                type: boolean
               serviceSettings:
                 description: "Settings for groups of hosts."
                 nullable: true
