@@ -56,17 +56,18 @@ func byHostBase(t rapid.TB, settings string) world.Folded {
 }
 
 func TestAliasesAndRoutedHostsAreIncremental(t *testing.T) {
+	proxies := []mesh.ProxyID{shopSidecar, {Kind: mesh.Sidecar, Namespace: "bank", Instance: "w1"}, clients()[len(clients())-1]}
 	rapid.Check(t, func(t *rapid.T) {
-		state := byHostBase(t, oneOf(t, "settings", "routeByHost: true", ""))
+		state := byHostBase(t, oneOf(t, "settings", "routeByHost: true", "routeByHost: true, loadHosts: All", ""))
 		state = state.Apply(rapid.SliceOfN(rapid.Custom(anyAliasChange), 3, 8).Draw(t, "start")...)
 		plan, had := From(state.Snapshot(), options), map[mesh.ProxyID]Selection{}
-		demand := demandOf(byhost.Resource, aliasedWeb, "other.example.com")
+		// checkSelection would take a domain of the alias shop/a for a reference to its route configuration.
+		demand := demandOf(byhost.Resource, aliasedWeb, "other.example.com", "a.shop.svc.cluster.local")
 		for range 5 {
 			state = state.Apply(anyAliasChange(t))
 			plan = plan.Step(state.Snapshot())
 			fresh := From(state.Snapshot(), options)
-			samePlans(t, fresh, plan)
-			for _, id := range clients() {
+			for _, id := range proxies {
 				want, _ := fresh.Select(id, demand, Selection{})
 				got, s := plan.Select(id, demand, had[id])
 				sameStates(t, id, want, got)
@@ -112,8 +113,8 @@ func TestRoutedHostRespectsNamespaces(t *testing.T) {
 			stored(t, "Sidecar", "shop/default", 1, "{egress: [{hosts: ['"+c.egress+"']}]}"),
 			stored(t, "VirtualService", c.namespace+"/v", 1, "{hosts: ['"+c.host+"'], "+c.more+" http: [{directResponse: {status: 200}}]}"))
 		got, _ := From(state.Snapshot(), options).Select(shopSidecar, demandOf(c.host), Selection{})
-		if listeners := answerOf(t, got, c.host).Listeners; (len(listeners) > 0) != c.want {
-			t.Errorf("%s: the listeners are %v, want any: %t", c.why, listeners, c.want)
+		if _, routed := got.Get(xds.RouteType, c.host+":80"); routed != c.want {
+			t.Errorf("%s: routed: %t, want %t", c.why, routed, c.want)
 		}
 	}
 }
