@@ -1,7 +1,6 @@
 package translate
 
 import (
-	"net/http"
 	"slices"
 	"strconv"
 	"strings"
@@ -95,7 +94,7 @@ func splitterListener(closed bool) *listenerv3.Listener {
 	if closed { // Istio's status for an unknown host
 		refused := flagged("UC")
 		refused.GetResponseFlagFilter().Flags = []string{"UC", "UF"}
-		m.LocalReplyConfig = &hcmv3.LocalReplyConfig{Mappers: []*hcmv3.ResponseMapper{{Filter: refused, StatusCode: u32(http.StatusBadGateway)}}}
+		m.LocalReplyConfig = &hcmv3.LocalReplyConfig{Mappers: []*hcmv3.ResponseMapper{{Filter: refused, StatusCode: u32(502)}}}
 	}
 	l := &listenerv3.Listener{DefaultFilterChain: &listenerv3.FilterChain{Name: byhost.Splitter, Filters: managed(m)}}
 	fromAgent(l, byhost.Splitter, byhost.Socket).UseOriginalDst = nil
