@@ -158,7 +158,9 @@ func altered(r *routev3.Route) string {
 	var requests, answers []string
 	for _, c := range all {
 		for _, h := range c.GetRequestHeadersToAdd() {
-			requests = append(requests, h.GetHeader().GetKey())
+			if name := h.GetHeader().GetKey(); !strings.HasPrefix(name, "x-envoy-") { // those belong to a rewrite; no rule can set them
+				requests = append(requests, name)
+			}
 		}
 		for _, h := range c.GetResponseHeadersToAdd() {
 			answers = append(answers, h.GetHeader().GetKey())

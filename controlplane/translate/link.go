@@ -139,6 +139,9 @@ func resolveAt(h *Host, p mesh.Port, t *rule.Target, to *Host, of rule.Effective
 	} else if to.Dynamic() && to.Name != h.Name && p.Protocol.IsHTTP() {
 		r.lacks(MissingName, "destination %s is a wildcard host, so a request for a different host cannot be routed to it", to.Name)
 	} else if !to.accepts(p, q, said, of) {
+		if said.TLS.Encrypts() && q.TLS {
+			r.Cluster = refusedCluster // a weighted route would otherwise send its share in plaintext
+		}
 		r.lacks(MissingProtocol, "port %d of service %s uses a different protocol than the route", port, to.Name)
 	} else if _, ok := of.Subset(t.Subset); !ok {
 		r.lacks(MissingSubset, "service %s has no subset %q", to.Name, t.Subset)

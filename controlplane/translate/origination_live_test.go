@@ -120,6 +120,17 @@ func TestEgressGatewayOriginatesTLS(t *testing.T) {
 	}
 }
 
+func TestSidecarSendsNoShareInPlaintextUnderAGatewaysCredential(t *testing.T) {
+	s := newLab(t).echoScene(t, shopObject("ServiceEntry", "a", "{hosts: [a.test], resolution: DNS, ports: [{number: 443, name: https}]}")+
+		shopObject("DestinationRule", "a", "{host: a.test, trafficPolicy: {tls: {mode: SIMPLE, credentialName: a}}}")+
+		shopObject("VirtualService", "r", "{hosts: [reviews], http: [{route: "+
+			"[{destination: {host: reviews}, weight: 50}, {destination: {host: a.test}, weight: 50}]}]}"), "a.test")
+	routes, ok := Generate(s, shopCaller, testOptions).Get(xds.RouteType, reviewsRoute)
+	if !ok || bytes.Contains(routes.Body.GetValue(), []byte(translate.ClusterName(443, "", "a.test"))) {
+		t.Error("the routes are missing, or lead to the Envoy cluster without TLS")
+	}
+}
+
 func TestSubjectAltNamesNarrowMeshIdentities(t *testing.T) {
 	parallel(t)
 	cases := []struct {
