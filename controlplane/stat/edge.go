@@ -232,5 +232,5 @@ func (s *Seen) edge(k ends, c *side) Edge {
 func fits(of, or unique.Handle[end]) bool {
 	a, b := of.Value(), or.Value()
 	same := func(a, b string) bool { return a == "" || b == "" || a == b }
-	return same(a.namespace, b.namespace) && same(a.workload, b.workload)
+	return a.istio == b.istio && same(a.namespace, b.namespace) && same(a.workload, b.workload)
 }

@@ -213,9 +213,14 @@ func unproxied(s *traffic.Series) bool {
 	if s.Destination.Principal == "" {
 		return !s.Failed() || s.Code != 0 && s.Flags == ""
 	}
-	ours, _, _ := strings.Cut(s.Source.Principal, "/")
-	theirs, _, _ := strings.Cut(s.Destination.Principal, "/")
-	return ours != theirs
+	return betweenMeshes(s)
+}
+
+// betweenMeshes reports whether the ends of a call are in one cluster, but in two trust domains.
+func betweenMeshes(s *traffic.Series) bool {
+	client, _, _ := strings.Cut(s.Source.Principal, "/")
+	server, _, _ := strings.Cut(s.Destination.Principal, "/")
+	return s.Source.Cluster == s.Destination.Cluster && client != server && client != "" && server != ""
 }
 
 var noService = unique.Make(Service{})
@@ -223,6 +228,7 @@ var noService = unique.Make(Service{})
 // ends is what of a series tells edges apart.
 func (l Level) ends(s *traffic.Series) ends {
 	from, to := end{cluster: s.Source.Cluster}, end{cluster: s.Destination.Cluster}
+	from.istio = l != ByService && s.Reporter == traffic.Destination && betweenMeshes(s) // finer levels have their names
 	switch l {
 	case ByPair:
 		return ends{unique.Make(from), unique.Make(to), noService, mesh.HTTP}
@@ -238,9 +244,13 @@ func (l Level) ends(s *traffic.Series) ends {
 type end struct {
 	cluster             mesh.ClusterName
 	namespace, workload string
+	// istio marks clients that only servers count, which must not be taken for the cluster's other clients.
+	istio bool
 }
 
-func endOf(p *traffic.Party) end { return end{p.Cluster, p.Namespace, p.Workload} }
+func endOf(p *traffic.Party) end {
+	return end{cluster: p.Cluster, namespace: p.Namespace, workload: p.Workload}
+}
 
 func (e end) party() traffic.Party {
 	return traffic.Party{Cluster: e.cluster, Namespace: e.namespace, Workload: e.workload}

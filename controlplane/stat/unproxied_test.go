@@ -40,3 +40,17 @@ func TestRequestsToPodsWithoutOurProxyAreNotLost(t *testing.T) {
 		}
 	}
 }
+
+func TestIstiosClientsCountInAdditionToOurs(t *testing.T) {
+	store := telemetry.New(func() mesh.ClusterName { return "east" })
+	told{"east", caller, "east/shop/web", "east/shop/ratings", ratings, 200, 30, 30}.tell(store, begin)
+	told{"east", server, "east/shop/web", "east/shop/ratings", ratings, 200, 30, 0}.tell(store, begin)
+	s := traffic.Series{Reporter: server, Destination: party("east/shop/ratings"), Service: ratings, Protocol: mesh.HTTP, Code: 200}
+	s.Source = traffic.Party{Cluster: "east", Namespace: "shop", Workload: "old.istio", Principal: "cluster.local/ns/shop/sa/old"}
+	store.Add(begin, "east", s, traffic.Counts{Requests: 10})
+	for _, kind := range []Kind{Services, Workloads, Clusters} {
+		if rows := Of(Look(store, begin, time.Minute, nil), kind, nil); len(rows) != 1 || rows[0].Calls.Number != 40 {
+			t.Errorf("by %s: got %v, want 40 requests", kind, texts(rows))
+		}
+	}
+}

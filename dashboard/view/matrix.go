@@ -34,7 +34,13 @@ func MatrixOf(members *admin.ListClustersResponse, edges *admin.EdgesResponse) M
 		if r.Health != Well {
 			failed = 1
 		}
-		out.Pairs = append(out.Pairs, [4]uint64{uint64(from), uint64(to), uint64(r.RPS*60 + 0.5), failed})
+		pair := [4]uint64{uint64(from), uint64(to), uint64(r.RPS*60 + 0.5), failed}
+		// Istio's clients have an edge of their own, which is sorted next to their cluster's.
+		if last := len(out.Pairs) - 1; last >= 0 && slices.Equal(out.Pairs[last][:2], pair[:2]) {
+			pair[2], pair[3] = pair[2]+out.Pairs[last][2], max(failed, out.Pairs[last][3])
+			out.Pairs = out.Pairs[:last]
+		}
+		out.Pairs = append(out.Pairs, pair)
 	}
 	return out
 }

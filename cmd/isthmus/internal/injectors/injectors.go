@@ -158,7 +158,7 @@ func (s State) unmet() (out []Problem) {
 }
 
 func (s State) fix(p Pod) string {
-	const back = "to return them to Istio, label their namespace istio-injection=enabled or with Istio's revision, " +
+	const back = "to return them to Istio, run istiod, label their namespace istio-injection=enabled or with Istio's revision, " +
 		"and remove istio.io/rev=isthmus from pod templates and Gateways"
 	ours := slices.IndexFunc(s.Webhooks, func(w Webhook) bool { return w.Mesh == Isthmus })
 	switch {
