@@ -212,7 +212,7 @@ gateway: {replicas: null, resources: null, addresses: "gw.example.com:15443"}`, 
 			gatewayService + "metadata.annotations":                  "gw.example.com:15443",
 			"Deployment/isthmus-gateway spec.replicas":               "",
 			"Deployment/isthmus-controlplane spec.replicas":          "3",
-			"MutatingWebhookConfiguration/isthmus-inject webhooks.2": "",
+			"MutatingWebhookConfiguration/isthmus-inject webhooks.4": "",
 		}},
 		{"a tag keeps its spelling", "image: {tag: 1.10}", map[string]string{gatewayPod + "containers.0.image": "proxy:1.10"}},
 	} {

@@ -29,6 +29,7 @@ var guarantees = []guarantee{
 
 	// Guarantees.
 	{"uses TLS 1.3", "controlplane/translate.TestSidecarAcceptsOnlyTLS13"},
+	{"can get TLS 1.2", "test/e2e.TestMutualTLSWithIstio"},
 	{"without session resumption", "test/e2e.TestHostile"},
 	{"Sidecars agree on the hybrid X25519MLKEM768", "controlplane/translate.TestSidecarsAgreeOnPostQuantumKeyExchange"},
 	{"So do control planes", "federation/tunnel.TestControlPlanesAgreeOnPostQuantumKeyExchange trust/anchor.TestTLS"},

@@ -87,6 +87,8 @@ var portTables = []struct {
 		{"openshift.io/sa.scc.uid-range", "Namespace", "Sidecars run as the last user ID of this range instead of 1337."},
 		{"networking.istio.io/exportTo", "[Service](service.md)", "Comma-separated namespaces that see the Service: names, `.` for its own, `*` for all, or `~` for none."},
 		{"networking.istio.io/service-type", "[Gateway API Gateway](gateway-api.md#gateways)", "The type of its Service: `LoadBalancer` (default), `NodePort` or `ClusterIP`."},
+		{"gateway.istio.io/name-override gateway.istio.io/service-account", "A Gateway of the class `istio`",
+			"The names of its Service and Deployment, and of its [ServiceAccount](../tasks/gateway-api.md#adopt-istios-gateways)."},
 		{"gateway.networking.k8s.io/gateway-name gateway.istio.io/managed", "A Gateway API Gateway's objects", "Set by Isthmus: the Gateway's name and its controller."},
 		{"istio.io/dry-run", "[AuthorizationPolicy](authorizationpolicy.md)", "`true` makes an ALLOW or DENY policy log its decisions without enforcing them."},
 		{"networking.istio.io/traffic-distribution", "[Service](service.md), [ServiceEntry](serviceentry.md)", "`PreferSameZone`, `PreferClose` or `PreferSameNode` makes clients [prefer their zone](../tasks/traffic.md#keep-requests-in-a-zone)."},
