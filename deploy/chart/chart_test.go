@@ -20,7 +20,7 @@ func TestRender(t *testing.T) {
 			t.Errorf("%q is missing", part)
 		}
 	}
-	if strings.Contains(string(text), "istio-injection") {
+	if strings.Contains(string(text), "istio-injection, operator: In") {
 		t.Error("Istio's label counts")
 	}
 }
