@@ -48,7 +48,11 @@ func (c *cluster) load(t testing.TB, deployment, method, url string, rps int) (e
 // loggedLoad is load with the arguments of echo load. It writes each failed request to log at once.
 func (c *cluster) loggedLoad(t testing.TB, log io.Writer, deployment string, rps int, args ...string) (end func() load) {
 	t.Helper()
-	command := exec.CommandContext(t.Context(), os.Getenv("KUBELAB"), append([]string{"kubectl", "--name", c.lab, c.Name, "--", "-n", "shop", "exec", "-i", "deploy/" + deployment, "-c", "echo", "--",
+	namespace := "shop"
+	if other, name, named := strings.Cut(deployment, "/"); named {
+		namespace, deployment = other, name
+	}
+	command := exec.CommandContext(t.Context(), os.Getenv("KUBELAB"), append([]string{"kubectl", "--name", c.lab, c.Name, "--", "-n", namespace, "exec", "-i", "deploy/" + deployment, "-c", "echo", "--",
 		"/echo", "load", "--while-input", "--rps", fmt.Sprint(rps)}, args...)...)
 	var out, problems bytes.Buffer
 	started := make(chan struct{})
