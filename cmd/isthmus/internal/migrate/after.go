@@ -100,6 +100,10 @@ func (p *planner) judge(f *mesh.Finding) bool {
 		if o != nil && f.Level == mesh.LevelWarning && p.hasIstio && p.servedByIstio(o) {
 			f.Level = mesh.LevelError
 		}
+	case mesh.CodeHTTPOnly, mesh.CodeJWTOnTCP, mesh.CodeUnreachable, mesh.CodeIneffective, mesh.CodeSubsetBypassed, mesh.CodeDeprecated:
+		if !isError(*f) { // advice on what Istio treats alike
+			f.Level = mesh.LevelInfo
+		}
 	case mesh.CodeNobodyListens:
 		return !p.unserved[f.Object]
 	case mesh.CodeNoProvider, mesh.CodeNoSink: // without a meshConfig, the providers are unknown

@@ -10,7 +10,7 @@ import (
 	"isthmus.dev/isthmus/mesh"
 )
 
-// removalSteps end the move. Our injector takes over Istio's labels first, so that no pod starts without a sidecar.
+// removalSteps end the move.
 func (p *planner) removalSteps() {
 	if !p.hasIstio && !p.in.Installed {
 		return
@@ -24,7 +24,6 @@ func (p *planner) removalSteps() {
 		}
 		p.step(stepWait, "Wait until Jobs and terminating pods with Istio's proxy have ended, and move any machines: "+several.Of(names, 5)+".")
 	}
-	p.takeOverStep()
 	p.IstioRemovable = p.hasIstio && len(p.Steps) == 0
 	if commands := p.removalCommands(); p.hasIstio || p.due[stepRemove] {
 		purpose := "Remove istiod and its webhooks, once this is the first step."
@@ -36,6 +35,7 @@ func (p *planner) removalSteps() {
 		}
 		p.step(stepRemove, purpose+" Keep its CRDs, its gateways' Deployments and Services, and the root namespace.", commands...)
 	}
+	p.takeOverStep()
 	if p.hasIstio || p.TrustsIstio() {
 		var commands []string
 		// Another member may still need the certificate, and one from a CA below the root may be the company's own.
@@ -50,9 +50,11 @@ func hasIstioProxy(role istioinstall.Role) bool {
 	return role == istioinstall.IstioSidecar || role == istioinstall.IstioIngress || role == istioinstall.IstioEgress
 }
 
+// takeOverStep has our injector serve Istio's labels, which upgrade rejects while Istio's injector exists. It joins the step that
+// removes Istio if it can, because a new namespace with such a label gets no sidecars in between.
 func (p *planner) takeOverStep() {
-	values, undo := fields{}, fields{}
-	set := func(path string) { values, undo = with(values, path, true), with(undo, path, false) }
+	values := fields{}
+	set := func(path string) { values = with(values, path, true) }
 	injection, _ := p.argument("isthmus-controlplane", "--injection=")
 	if !p.in.Installed || strings.Contains(injection, "ignoreIstioLabels") {
 		set("injection.istioLabel")
@@ -62,16 +64,19 @@ func (p *planner) takeOverStep() {
 		set("gatewayAPI.adoptIstioClass")
 	}
 	const purpose = "Have Isthmus serve whatever asks for Istio from now on."
-	if len(p.Steps) == 0 {
+	if !p.hasIstio {
 		p.HelmValues = merged(p.HelmValues, values)
 	}
+	upgrade, last := p.isthmus(append([]string{"upgrade"}, setFlags(values)...)...), len(p.Steps)-1
 	switch release := releaseOf(p.find("Deployment", mesh.SystemNamespace, "isthmus-controlplane")); {
 	case len(values) == 0, !p.hasIstio && !p.TrustsIstio() && !p.due[stepTakeOver]:
 	case release != "":
 		p.step(stepTakeOver, purpose+" Upgrade the Helm release "+release+" with "+strings.Join(setFlags(values), " ")+".")
+	case last >= 0 && p.Steps[last].ID == stepRemove && len(p.Steps[last].Commands) > 0:
+		p.Steps[last].Purpose += " " + purpose
+		p.Steps[last].Commands = append(p.Steps[last].Commands, upgrade)
 	default:
-		upgrade := func(values fields) string { return p.isthmus(append([]string{"upgrade"}, setFlags(values)...)...) }
-		p.step(stepTakeOver, purpose, upgrade(values)).Undo = []string{upgrade(undo)}
+		p.step(stepTakeOver, purpose, upgrade)
 	}
 }
 

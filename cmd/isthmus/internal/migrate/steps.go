@@ -38,9 +38,9 @@ const (
 	stepAlias    = "alias"
 	stepMove     = "move"
 	stepReplace  = "replace"
-	stepTakeOver = "take-over"
 	stepWait     = "wait"
 	stepRemove   = "remove-istio"
+	stepTakeOver = "take-over"
 	stepDistrust = "distrust"
 )
 

@@ -45,7 +45,7 @@ func (p *planner) helmValues() fields {
 		value := at(merged(spec, fields{"values": p.input.IstioValues}), "values.global.proxy."+name)
 		set(value != nil && value != usual, "proxy."+name, fmt.Sprint(value))
 	}
-	set(p.hasIstio && (p.istioPods > 0 || !p.in.Installed), "injection.istioLabel", false)
+	set(p.hasIstio, "injection.istioLabel", false)
 	set(p.input.ClusterDomain != "" && string(p.input.ClusterDomain) != defaultDomain, "clusterDomain", string(p.input.ClusterDomain))
 	set(p.roles[istioinstall.IstioCNI] > 0, "cni.enabled", true)
 	return values

@@ -189,6 +189,7 @@ func TestMigrateChecksWhatSurroundsTheMesh(t *testing.T) {
 		"the pod network": {locked + policy("more", "", "{to: [{ipBlock: {cidr: 10.0.0.0/8}}]}"), "", ""},
 		"the internet":    {locked + policy("more", "", "{to: [{ipBlock: {cidr: 0.0.0.0/0, except: [10.0.0.0/8]}}]}"), "shop", "shop/locked"},
 		"undeclared port": {headless("api"), "bank shop", "declares no protocol"},
+		"a TCP port":      {headless("tcp"), "", ""},
 		"declared port":   {headless("http"), "", ""},
 		"Istio's metrics": {monitor("http-envoy-prom"), "", "PodMonitor shop/m"},
 		"other metrics":   {monitor("web"), "", ""},
