@@ -2,53 +2,26 @@ package kube
 
 import (
 	"context"
-	"fmt"
 	"slices"
 
 	corev1 "k8s.io/api/core/v1"
 	discoveryv1 "k8s.io/api/discovery/v1"
-	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
 	"k8s.io/apimachinery/pkg/runtime"
 	"k8s.io/apimachinery/pkg/runtime/schema"
 
 	"isthmus.dev/isthmus/config"
-	"isthmus.dev/isthmus/internal/istioinstall"
 	"isthmus.dev/isthmus/mesh"
 )
 
-// Inventory lists the objects that a control plane watches, and more resources, each written as PLURAL.VERSION.GROUP.
-// A resource that the cluster does not serve has no objects.
-func (c *Client) Inventory(ctx context.Context, more ...string) (out istioinstall.Inventory, err error) {
-	all, err := resources(ctx, c.connection)
+// Scope returns the resources that [ContentsOf] compiles, as far as a cluster serves them, and the DNS domain of its control plane.
+func Scope(ctx context.Context, c *Client) ([]schema.GroupVersionResource, mesh.ClusterDomain, error) {
+	all, err := c.watchedResources(ctx)
 	if err != nil {
-		return out, explain(err, c.connection.Host, "discover the served APIs")
+		return nil, "", explain(err, c.connection.Host, "discover the served APIs")
 	}
-	all = append(all, gatewayContext(all)...)
-	for _, name := range append([]string{"pods.v1.", "endpointslices.v1.discovery.k8s.io"}, more...) {
-		resource, _ := schema.ParseResourceArg(name)
-		if resource == nil {
-			return out, fmt.Errorf("resource %q is not PLURAL.VERSION.GROUP", name)
-		}
-		all = append(all, *resource)
-	}
-	for _, resource := range all {
-		err := eachOf(ctx, c.dynamic.Resource(resource), func(u *unstructured.Unstructured) error {
-			u.SetManagedFields(nil)
-			unstructured.RemoveNestedField(u.Object, "metadata", "annotations", corev1.LastAppliedConfigAnnotation)
-			unstructured.RemoveNestedField(u.Object, "status", "containerStatuses")
-			unstructured.RemoveNestedField(u.Object, "status", "initContainerStatuses")
-			out.Objects = append(out.Objects, u.Object)
-			return nil
-		})
-		if apierrors.IsForbidden(err) {
-			out.Denied = append(out.Denied, resource.GroupResource().String())
-		} else if err != nil && !apierrors.IsNotFound(err) {
-			return out, explain(err, c.connection.Host, "list "+resource.Resource)
-		}
-	}
-	out.ClusterDomain = string(c.installedDomain(ctx))
-	return out, nil
+	all = append(all, corev1.SchemeGroupVersion.WithResource("pods"), discoveryv1.SchemeGroupVersion.WithResource("endpointslices"))
+	return all, c.installedDomain(ctx), nil
 }
 
 // ContentsOf returns what a control plane would learn from an API server with some objects, so a pod with Istio's sidecar counts

@@ -4,8 +4,17 @@ import (
 	"cmp"
 	"context"
 	"encoding/json"
+	"fmt"
 	"slices"
 	"strings"
+
+	corev1 "k8s.io/api/core/v1"
+	apierrors "k8s.io/apimachinery/pkg/api/errors"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
+	"k8s.io/apimachinery/pkg/runtime"
+	"k8s.io/apimachinery/pkg/runtime/schema"
+	"k8s.io/client-go/tools/pager"
 
 	"isthmus.dev/isthmus/cmd/isthmus/internal/migrate"
 	"isthmus.dev/isthmus/config"
@@ -18,7 +27,7 @@ import (
 
 // Migration reads a cluster for isthmus migrate. An empty domain means that of the installed control plane.
 func (c Client) Migration(ctx context.Context, istioNamespaces []string, domain mesh.ClusterDomain) (migrate.Input, error) {
-	inventory, err := c.Inventory(ctx, migrate.Resources...)
+	inventory, err := c.inventory(ctx)
 	if err != nil {
 		return migrate.Input{}, err
 	}
@@ -36,6 +45,39 @@ func (c Client) Migration(ctx context.Context, istioNamespaces []string, domain 
 		}
 	}
 	return in, nil
+}
+
+// inventory lists what a plan needs. A resource that the cluster does not serve has no objects.
+func (c Client) inventory(ctx context.Context) (istioinstall.Inventory, error) {
+	all, domain, err := kube.Scope(ctx, c.Client)
+	out := istioinstall.Inventory{ClusterDomain: string(domain)}
+	if err != nil {
+		return out, err
+	}
+	for _, name := range migrate.Resources {
+		resource, _ := schema.ParseResourceArg(name)
+		all = append(all, *resource)
+	}
+	for _, resource := range all {
+		pages := pager.New(func(ctx context.Context, o metav1.ListOptions) (runtime.Object, error) {
+			return c.Dynamic().Resource(resource).List(ctx, o)
+		})
+		err := pages.EachListItem(ctx, metav1.ListOptions{}, func(item runtime.Object) error {
+			u := item.(*unstructured.Unstructured)
+			u.SetManagedFields(nil)
+			unstructured.RemoveNestedField(u.Object, "metadata", "annotations", corev1.LastAppliedConfigAnnotation)
+			unstructured.RemoveNestedField(u.Object, "status", "containerStatuses")
+			unstructured.RemoveNestedField(u.Object, "status", "initContainerStatuses")
+			out.Objects = append(out.Objects, u.Object)
+			return nil
+		})
+		if apierrors.IsForbidden(err) {
+			out.Denied = append(out.Denied, resource.GroupResource().String())
+		} else if err != nil && !apierrors.IsNotFound(err) {
+			return out, fmt.Errorf("list %s: %w", resource.GroupResource(), err)
+		}
+	}
+	return out, nil
 }
 
 // outlasting are the codes that only a control plane can report, and that a move does not resolve.

@@ -270,6 +270,7 @@ func (p *planner) moveGateway(s *script, n *Namespace, w *workload) {
 		s.add(p.kubectl(n.Name, "label", ref, ourRevision, "--overwrite"),
 			p.kubectl(n.Name, "label", ref, restoring(have, revisionLabel), "--overwrite"))
 	}
+	p.Unchecked = append(p.Unchecked, "whether istiod keeps configuring the old pods of "+w.id()+" during their rollout, as 1.29.6 does")
 	managedBy := func(controller string) string {
 		label := "{.metadata.labels." + strings.ReplaceAll(managedLabel, ".", `\.`) + "}"
 		return p.kubectl(n.Name, "wait", patience, w.ref(), "--for=jsonpath="+label+"="+strings.ReplaceAll(controller, "/", "-"))
