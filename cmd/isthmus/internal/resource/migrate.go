@@ -219,7 +219,7 @@ func printPlanText(p *output.Printer, plan migrate.Plan) {
 	printYAML("MeshSettings (-o yaml prints only this)", plan.MeshSettings)
 	printList("Root certificates in trustIstio", output.Map(plan.IstioRoots, migrate.Root.String))
 	printList("Changes in Istio", plan.IstioChanges)
-	printList("Differences from Istio (docs/reference/istio-differences.md lists all)", plan.Differences)
+	printList("Differences from Istio (see also docs/from-istio.md)", plan.Differences)
 	printList("Workloads that stay without a sidecar", plan.Skipped)
 	printList("Not checked", plan.Unchecked)
 	printFindings("Warnings", plan.Warnings)

@@ -79,7 +79,9 @@ func (c *istioCluster) runWithStderr(t testing.TB, stdin string, args ...string)
 	streams := cli.Config{In: strings.NewReader(stdin), Out: &out, Err: &errs, Env: func(string) string { return "" }, DefaultSocket: "/none"}
 	streams.Tunnel = func(cli.Kubernetes) (cli.Tunnel, error) { return cli.Tunnel{}, errors.New("no control plane") }
 	code = cli.Run(t.Context(), streams, clitest.Root(func(g *cli.Globals) []*cobra.Command {
-		return resource.Commands(g, resource.Config{Analyze: analyze.Alone, Kubernetes: c.read, Pods: kubelist.CompiledPods, Migration: c.migration})
+		return resource.Commands(g, resource.Config{
+			Analyze: analyze.Alone, Kubernetes: c.read, Pods: kubelist.CompiledPods, Migration: c.migration,
+		})
 	}), args)
 	if code != 0 && code != exitFindings {
 		t.Fatalf("%v: exit %d: %s", args, code, errs.String())
