@@ -2,7 +2,7 @@ package mesh
 
 // migrationCodes are those that the CLI reports about an Istio installation.
 func migrationCodes() []Code {
-	return []Code{
+	return append([]Code{
 		{"ISM0140", "Protection of Istio's meshConfig is missing", "",
 			"Istio's meshConfig has a setting that restricts traffic, such as `rootNamespace`, `outboundTrafficPolicy` or an external " +
 				"authorizer. MeshSettings lacks it or cannot express it, so a pod loses that protection when it moves to Isthmus. " +
@@ -41,6 +41,33 @@ func migrationCodes() []Code {
 			"Only `istio-system` and `aks-istio-system`, or the namespaces in `--istio-namespace`, supply Istio's meshConfig and root " +
 				"certificate. Another namespace has an object that looks like a meshConfig, or the named ones have none.",
 			"If istiod runs elsewhere, pass `--istio-namespace`. Never name a namespace in which tenants can write ConfigMaps."},
+		{"ISM0163", "Guard matches nothing at its gateways", "",
+			"An AuthorizationPolicy or an EnvoyFilter's guard names a port, host or route that none of its running gateways has, " +
+				"so it protects nothing. It blocks `isthmus migrate`. With `strictGuards`, a control plane reports an error " +
+				"if the gateway serves that port under another number, such as 80 for 8080.",
+			"Use the port on which the gateway's pods listen, and the names of existing hosts and routes. Delete an obsolete guard."},
+		{"ISM0355", "Server certificate must contain the SNI", "",
+			"A DestinationRule sets `sni` without `subjectAltNames`. Isthmus then requires that name in the server's certificate. " +
+				"Istio accepts every certificate that the CAs have signed.",
+			"If the certificate has other names, list one in `subjectAltNames`."},
+		{"ISM0356", "Only gateways use the credential", "",
+			"A DestinationRule has `credentialName` and no `workloadSelector`, so [only gateways](../tasks/gateways.md#who-uses-a-credential) " +
+				"use it. A gateway presents a client certificate only for a rule in its own namespace or a root namespace.",
+			"Move the rule to the gateway's namespace. For sidecars, add a `workloadSelector`."},
+		{"ISM0164", "TLS setting cannot be met", "",
+			"A DestinationRule or a Sidecar demands TLS where Istio can provide it and Isthmus cannot. With " +
+				"[`strictGuards`](../security.md#strict-guards), those connections are closed. It blocks `isthmus migrate`.",
+			"Change the object as the finding describes."},
+		{"ISM0165", "Object needs strictGuards", "",
+			"The object has another effect than in a new installation, because [`strictGuards`](../security.md#strict-guards) is off. " +
+				"Traffic may pass without the TLS or the guard that the object demands.",
+			"Make sure that no client relies on that traffic. Then set `strictGuards: true` in MeshSettings."},
+	}, planCodes()...)
+}
+
+// planCodes are those of the state after a move.
+func planCodes() []Code {
+	return []Code{
 		{"ISM0146", "Pod changes when it moves", "",
 			"`isthmus migrate` runs the injector over each workload. It is an error if a pod with Istio's proxy would be rejected, " +
 				"or would get no proxy. A warning names a setting without effect, or a pod that gets its first sidecar.",
@@ -65,26 +92,5 @@ func migrationCodes() []Code {
 			"A namespace or pod asks for a sidecar, but no running injector selects it, so it enforces no policy. " +
 				"Or a webhook of Istio's remains without istiod, and rejects the objects that it matches.",
 			"Run the steps that `isthmus migrate` prints."},
-		{"ISM0163", "Guard matches nothing at its gateways", "",
-			"An AuthorizationPolicy or an EnvoyFilter's guard names a port, host or route that none of its running gateways has, " +
-				"so it protects nothing. It blocks `isthmus migrate`. With `strictGuards`, a control plane reports an error " +
-				"if the gateway serves that port under another number, such as 80 for 8080.",
-			"Use the port on which the gateway's pods listen, and the names of existing hosts and routes. Delete an obsolete guard."},
-		{"ISM0355", "Server certificate must contain the SNI", "",
-			"A DestinationRule sets `sni` without `subjectAltNames`. Isthmus then requires that name in the server's certificate. " +
-				"Istio accepts every certificate that the CAs have signed.",
-			"If the certificate has other names, list one in `subjectAltNames`."},
-		{"ISM0356", "Only gateways use the credential", "",
-			"A DestinationRule has `credentialName` and no `workloadSelector`, so [only gateways](../tasks/gateways.md#who-uses-a-credential) " +
-				"use it. A gateway presents a client certificate only for a rule in its own namespace or a root namespace.",
-			"Move the rule to the gateway's namespace. For sidecars, add a `workloadSelector`."},
-		{"ISM0164", "TLS setting cannot be met", "",
-			"A DestinationRule or a Sidecar demands TLS where Istio can provide it and Isthmus cannot. With " +
-				"[`strictGuards`](../security.md#strict-guards), those connections are closed. It blocks `isthmus migrate`.",
-			"Change the object as the finding describes."},
-		{"ISM0165", "Object needs strictGuards", "",
-			"The object has another effect than in a new installation, because [`strictGuards`](../security.md#strict-guards) is off. " +
-				"Traffic may pass without the TLS or the guard that the object demands.",
-			"Make sure that no client relies on that traffic. Then set `strictGuards: true` in MeshSettings."},
 	}
 }
