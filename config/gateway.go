@@ -144,7 +144,7 @@ func (m *maker) encrypted(s *istio.Server, out *rule.Server, at func(...any) []a
 	switch tls.GetMode() {
 	case istio.ServerTLSSettings_AUTO_PASSTHROUGH:
 		m.invalid(at("tls", "mode"), "AUTO_PASSTHROUGH is not needed: Isthmus configures its east-west gateways from the exported services")(
-			"remove the server, and export the services with: isthmus service export NAME")
+			"keep it while Istio's other clusters use it, and run isthmus migrate; without Istio, delete it and export the services")
 	case istio.ServerTLSSettings_ISTIO_MUTUAL:
 		if out.Mesh = true; tls.CredentialName+tls.CaCertCredentialName != "" || len(tls.CredentialNames) > 0 {
 			m.invalid(at("tls", "credentialName"), "with ISTIO_MUTUAL the gateway presents its mesh certificate, so a credential cannot be set")("remove credentialName, or set mode: MUTUAL")

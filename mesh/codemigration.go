@@ -92,5 +92,17 @@ func planCodes() []Code {
 			"A namespace or pod asks for a sidecar, but no running injector selects it, so it enforces no policy. " +
 				"Or a webhook of Istio's remains without istiod, and rejects the objects that it matches.",
 			"Run the steps that `isthmus migrate` prints."},
+		{"ISM0180", "Istio spans clusters", "",
+			"A remote Secret or an east-west gateway shows that Istio serves names from other clusters, which a moved client would lose. " +
+				"The plan lacks one of those clusters, or one of them is not prepared yet.",
+			"Pass the kubectl context of every cluster to `isthmus migrate --contexts`, and run the steps that it prints."},
+		{"ISM0181", "Clusters cannot move together", "",
+			"The contexts are not the clusters of one Istio mesh, or its layout is not supported. Each cluster needs its own istiod and " +
+				"an east-west gateway. All need the same root certificate and trust domain, and sidecars instead of ambient mode.",
+			"Correct `--contexts`, or change Istio as the finding says."},
+		{"ISM0182", "Service changes across clusters", "",
+			"Istio serves a Service to other clusters in a way that a global name does not. It is an error if clients would lose " +
+				"all endpoints, and a warning if they retain those of their own cluster.",
+			"Change the Service as the finding says. If no other cluster calls it, mark it `clusterLocal` in Istio's `serviceSettings`."},
 	}
 }
