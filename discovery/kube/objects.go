@@ -66,10 +66,15 @@ func eachOf(ctx context.Context, of dynamic.ResourceInterface, each func(*unstru
 // addresses, load balancers, which endpoints are ready. [traitsOf] reads the session affinity and the traffic policy.
 var ofService = []string{"selector", "ports", "type", "trafficDistribution"}
 
+// matters reports whether a field of a Service's spec is compiled. Kubernetes accepts externalName with every type.
+func matters(spec map[string]any, field string) bool {
+	return slices.Contains(ofService, field) || field == "externalName" && spec["type"] == "ExternalName"
+}
+
 // meant is what an object says to a mesh.
 func meant(o *unstructured.Unstructured) ([]byte, error) {
 	if spec, ok := o.Object["spec"].(map[string]any); ok && o.GetKind() == config.KindService {
-		maps.DeleteFunc(spec, func(field string, _ any) bool { return !slices.Contains(ofService, field) })
+		maps.DeleteFunc(spec, func(field string, _ any) bool { return !matters(spec, field) })
 	}
 	return jsonOf(o)
 }
@@ -78,7 +83,7 @@ func meant(o *unstructured.Unstructured) ([]byte, error) {
 func analyzed(o *unstructured.Unstructured) ([]byte, error) {
 	if spec, ok := o.Object["spec"].(map[string]any); ok && o.GetKind() == config.KindService {
 		maps.DeleteFunc(spec, func(field string, _ any) bool {
-			return field != "clusterIP" && field != "ipFamilies" && !slices.Contains(ofService, field)
+			return field != "clusterIP" && field != "ipFamilies" && !matters(spec, field)
 		})
 	}
 	return jsonOf(o)
