@@ -15,6 +15,7 @@ import (
 	tlsv3 "github.com/envoyproxy/go-control-plane/envoy/extensions/transport_sockets/tls/v3"
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/types/known/anypb"
+	"google.golang.org/protobuf/types/known/durationpb"
 
 	"isthmus.dev/isthmus/internal/certfile"
 	"isthmus.dev/isthmus/xds"
@@ -163,6 +164,9 @@ func newFileCluster(r xds.Resource) (out fileCluster, err error) {
 			if strings.HasPrefix(s.GetName(), certfile.Prefix) && s.SdsConfig != nil {
 				out.secrets = append(out.secrets, s.Name)
 				s.SdsConfig.InitialFetchTimeout = nil // it is for agents that never serve the secret
+				if kubernetesNames(s.Name) != nil {
+					s.SdsConfig.InitialFetchTimeout = durationpb.New(secretWait)
+				}
 			}
 		}
 	})

@@ -8,6 +8,7 @@ import (
 	"maps"
 	"slices"
 	"strings"
+	"time"
 
 	tlsv3 "github.com/envoyproxy/go-control-plane/envoy/extensions/transport_sockets/tls/v3"
 
@@ -17,6 +18,9 @@ import (
 	"isthmus.dev/isthmus/trust/credential"
 	"isthmus.dev/isthmus/xds"
 )
+
+// secretWait limits how long a new Envoy cluster waits for a Secret, which may be missing. Envoy accepts no other cluster meanwhile.
+const secretWait = time.Second
 
 // kubeSecrets reads the Secrets of a sidecar's DestinationRules with the pod's service account. So RBAC decides who gets a key,
 // and the control plane never sees one. It is owned by the Proxy's goroutine.
