@@ -129,6 +129,9 @@ func (a *analysis) contestedAtGateways(g *rule.Gated) {
 	for _, name := range g.Gateways {
 		if !g.Binds(name) {
 			a.warn(mesh.CodeNotServed, at(g.Origin, "spec.exportTo"), "add "+name.Namespace+" to exportTo", "the VirtualService is not exported to the namespace of %s or of the gateways, so that Gateway does not serve it", name)
+		} else if pods := a.proxiesOf(name); len(pods) > 0 && !g.Audience.Has(pods[0].Name.Namespace) {
+			a.add(mesh.LevelInfo, mesh.CodeNotServed, at(g.Origin, "spec.exportTo"), "to keep the routes private, remove the Gateway from the list",
+				"%s serves the VirtualService; Istio would not, because it is not exported to the pods in %s", name, pods[0].Name.Namespace)
 		}
 	}
 	a.shadowedAtGateways("list NAMESPACE/HOST for each namespace in one Gateway")

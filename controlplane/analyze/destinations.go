@@ -53,6 +53,13 @@ func (d *destinations) first(t *rule.Target, what string) bool {
 func (d *destinations) linked(t *rule.Traffic, h *translate.Host, under mesh.Host, namespace string) {
 	rules, find := d.rulesFor(h, namespace), d.lookup(namespace)
 	rules.Traffic, rules.Under, rules.Producer, rules.Caller.Anybody = t, under, "", true
+	if h.Name == "" { // a gateway, which may use credentials that sidecars may not
+		find = func(name mesh.Host) (*translate.Host, rule.Effective) {
+			to, of := d.lookup(namespace)(name)
+			of.Caller.View = translate.GatewayView(namespace)
+			return to, of
+		}
+	}
 	for _, p := range h.Ports {
 		if p.CarriesHTTP() {
 			var last *rule.HTTP
