@@ -29,8 +29,9 @@ func (b build) archDir() string {
 var recipes = map[string]func(build) (Image, error){
 	"pause": func(b build) (Image, error) { return program(b, "pause") },
 	"echo":  func(b build) (Image, error) { return program(b, "echo") },
-	// Not for people: the admission webhook of the checks in hack/kube.
+	// Not for people: the admission webhook and the probe of the checks in hack/kube.
 	"webhook": func(b build) (Image, error) { return program(b, "webhook") },
+	"probe":   func(b build) (Image, error) { return program(b, "probe") },
 	"tools":   tools,
 	"apps":    apps,
 	"proxy":   proxy,

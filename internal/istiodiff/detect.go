@@ -18,6 +18,8 @@ type Object struct {
 	Fields map[string]any
 }
 
+func (o Object) id() string { return o.Kind + " " + o.Namespace + "/" + o.Name }
+
 // Match is a row and an object that is exposed to it.
 type Match struct {
 	Row *Row
@@ -30,12 +32,12 @@ type Match struct {
 // Detect returns the matches in the order of the list, once for each row and object or finding. Its cost is linear in the input.
 func Detect(objects []Object, findings []mesh.Finding) []Match {
 	var matches []Match
-	rows := Rows()
+	rows, others := Rows(), newIndex(objects)
 	for i := range rows {
 		row := &rows[i]
 		for _, o := range objects {
-			if slices.ContainsFunc(row.Signs, func(s Sign) bool { return s.inObject(o) }) {
-				matches = append(matches, Match{Row: row, Object: o.Kind + " " + o.Namespace + "/" + o.Name})
+			if slices.ContainsFunc(row.Signs, func(s Sign) bool { return s.inObject(o, others) }) {
+				matches = append(matches, Match{Row: row, Object: o.id()})
 			}
 		}
 		for j := range findings {
@@ -50,30 +52,27 @@ func Detect(objects []Object, findings []mesh.Finding) []Match {
 
 func (s Sign) inFinding(f *mesh.Finding) bool {
 	return s.Code != "" && s.Code == f.Code && (s.Kind == "" || strings.HasPrefix(f.Object, s.Kind+" ")) &&
-		(s.Value == nil || s.Value.MatchString(f.Path+": "+f.Message))
+		(s.Level == "" || s.Level == f.Level) && (s.Value == nil || s.Value.MatchString(f.Path+": "+f.Message))
 }
 
-func (s Sign) inObject(o Object) bool {
-	return s.Code == "" && s.Kind == o.Kind && s.at(o.Fields, s.Field)
+func (s Sign) inObject(o Object, others *index) bool {
+	if s.Check != "" {
+		c := checks[s.Check]
+		return c.kind == o.Kind && c.holds(others, o)
+	}
+	return s.Code == "" && s.Kind == o.Kind &&
+		search(o.Fields, s.Field, func(value any) bool { return s.Value == nil || s.Value.MatchString(fmt.Sprint(value)) })
 }
 
-// at reports whether the rest of the sign's field leads from a value to one that matches.
-func (s Sign) at(value any, rest string) bool {
+// search reports whether a field, as in [Sign], leads from a value to one that matches.
+func search(value any, field string, matches func(any) bool) bool {
 	if items, isList := value.([]any); isList {
-		return slices.ContainsFunc(items, func(item any) bool { return s.at(item, rest) })
+		return slices.ContainsFunc(items, func(item any) bool { return search(item, field, matches) })
 	}
-	if rest == "" {
-		return value != nil && (s.Value == nil || s.Value.MatchString(fmt.Sprint(value)))
+	if field == "" {
+		return value != nil && matches(value)
 	}
-	key, rest, _ := strings.Cut(rest, ".")
+	key, rest, _ := strings.Cut(field, ".")
 	fields, _ := value.(map[string]any)
-	if key != "*" {
-		return s.at(fields[key], rest)
-	}
-	for _, field := range fields {
-		if s.at(field, rest) {
-			return true
-		}
-	}
-	return false
+	return search(fields[key], rest, matches)
 }

@@ -8,6 +8,8 @@ import (
 	"sync"
 
 	"sigs.k8s.io/yaml"
+
+	"isthmus.dev/isthmus/mesh"
 )
 
 //go:embed differences.yaml
@@ -22,11 +24,25 @@ const (
 	Breaks Effect = "breaks"
 	// Opens means that Isthmus allows what Istio denies.
 	Opens Effect = "opens"
-	// MayBreak means that the result depends on what the applications send, which no object shows.
+	// MayBreak and MayOpen mean that an object is affected, and the result depends on the applications.
 	MayBreak Effect = "may-break"
+	MayOpen  Effect = "may-open"
+	// Depends means that an application can break, but that no object shows which.
+	Depends Effect = "depends"
 	// Changes means that the traffic keeps working.
 	Changes Effect = "changes"
 )
+
+// Level returns that of the finding about an affected object; empty if the difference is only listed.
+func (e Effect) Level() mesh.Level {
+	switch e {
+	case Breaks, Opens:
+		return mesh.LevelError
+	case MayBreak, MayOpen:
+		return mesh.LevelWarning
+	}
+	return ""
+}
 
 // Row is one difference.
 type Row struct {
@@ -36,6 +52,8 @@ type Row struct {
 	Text   string `json:"text"`
 	Reason string `json:"reason"`
 	Fix    string `json:"fix"`
+	// See is a page of the manual, relative to docs/reference.
+	See string `json:"see"`
 	// Signs are alternatives.
 	Signs []Sign `json:"signs"`
 	// Uncompared says why no call can show the difference. Every other row must differ in the comparison.
@@ -47,8 +65,11 @@ type Sign struct {
 	// Kind is that of an object, or of a finding's object.
 	Kind string `json:"kind"`
 	// Code selects findings instead of objects.
-	Code string `json:"code"`
-	// Field must be present in the object. Its keys are separated by dots, * is any key, and lists are searched.
+	Code  string     `json:"code"`
+	Level mesh.Level `json:"level"`
+	// Check names one of the functions in checks.go, and stands alone.
+	Check string `json:"check"`
+	// Field must be present in the object. Its keys are separated by dots, and lists are searched.
 	Field string `json:"field"`
 	// Value matches the value of Field, or a finding's "PATH: MESSAGE".
 	Value *regexp.Regexp `json:"value"`

@@ -16,7 +16,7 @@ import (
 	"isthmus.dev/isthmus/hack/kube/bins"
 )
 
-var updateReport = flag.Bool("update", false, "rewrite the Gateway API conformance report in docs/reference")
+var updateReport = flag.Bool("update", false, "rewrite the Gateway API conformance report in docs/reference, or Istio's answers")
 
 const conformanceSuite = "sigs.k8s.io/gateway-api/conformance"
 

@@ -6,6 +6,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"slices"
+	"strings"
 	"testing"
 
 	imagebuild "isthmus.dev/isthmus/hack/images"
@@ -83,7 +84,8 @@ func (c *cluster) loadIstioImages(t testing.TB) {
 func istioVersion(t testing.TB) string {
 	t.Helper()
 	program := istioFile(t, "bin/pilot-discovery")
-	return output(t, exec.Command(os.Getenv("KUBELAB"), "exec", "--name", labName, "link", "--", program, "version", "--short"))
+	printed := output(t, exec.Command(os.Getenv("KUBELAB"), "exec", "--name", labName, "link", "--", program, "version", "--short"))
+	return strings.TrimPrefix(printed, "client version: ")
 }
 
 // imageWork is the directory in which recipes leave their programs and packages.

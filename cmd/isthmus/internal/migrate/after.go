@@ -149,17 +149,14 @@ func (p *planner) compareWithIstio() {
 	}
 	var more []mesh.Finding
 	for _, m := range istiodiff.Detect(objects, p.findings) {
+		level := m.Row.Effect.Level()
 		if !slices.Contains(p.DifferenceIDs, m.Row.ID) {
-			if p.DifferenceIDs = append(p.DifferenceIDs, m.Row.ID); m.Row.Effect == istiodiff.Changes {
+			if p.DifferenceIDs = append(p.DifferenceIDs, m.Row.ID); level == "" {
 				p.Differences = append(p.Differences, m.Row.Text)
 			}
 		}
-		level := mesh.LevelError
-		if m.Row.Effect == istiodiff.MayBreak {
-			level = mesh.LevelWarning
-		}
 		switch f := m.Finding; {
-		case m.Row.Effect == istiodiff.Changes:
+		case level == "":
 		case f == nil:
 			more = append(more, mesh.Finding{Code: codeDifference, Level: level, Object: m.Object, Message: m.Row.Text, Fix: m.Row.Fix})
 		case !isError(*f):

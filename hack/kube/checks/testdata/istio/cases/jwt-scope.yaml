@@ -1,0 +1,17 @@
+about: The scope is split at spaces.
+calls:
+- client http://web.shop/ jwt=$alice
+- client http://web.shop/ jwt=$bob
+- client http://web.shop/
+---
+apiVersion: security.istio.io/v1
+kind: RequestAuthentication
+metadata: {name: login, namespace: shop}
+spec: {selector: {matchLabels: {app: web}}, jwtRules: [{issuer: login, jwks: '$jwks'}]}
+---
+apiVersion: security.istio.io/v1
+kind: AuthorizationPolicy
+metadata: {name: jwt-scope, namespace: shop}
+spec:
+  selector: {matchLabels: {app: web}}
+  rules: [{when: [{key: 'request.auth.claims[scope]', values: [write]}]}]

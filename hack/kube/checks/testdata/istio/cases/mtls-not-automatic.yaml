@@ -1,0 +1,4 @@
+about: Automatic mTLS is off.
+meshConfig: {enableAutoMtls: false}
+calls:
+- client http://web/ differs=mtls-stays-on

@@ -1,0 +1,3 @@
+about: A path with a fragment.
+calls:
+- client http://web/a#b

@@ -1,0 +1,3 @@
+about: An escaped zero byte.
+calls:
+- client http://web/a%00b

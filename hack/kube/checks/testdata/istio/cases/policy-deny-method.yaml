@@ -1,0 +1,11 @@
+about: A DENY with an HTTP field denies TCP.
+calls:
+- client http://web.shop/
+- client POST http://web.shop/
+- client tcp://web.shop:7000
+- client tcp://web:7002
+---
+apiVersion: security.istio.io/v1
+kind: AuthorizationPolicy
+metadata: {name: policy-deny-method, namespace: shop}
+spec: {selector: {matchLabels: {app: web}}, action: DENY, rules: [{to: [{operation: {notMethods: [GET]}}]}]}

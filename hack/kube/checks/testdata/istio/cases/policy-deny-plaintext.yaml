@@ -1,0 +1,10 @@
+about: DENY without a principal.
+calls:
+- client http://web.shop/
+- guest http://web.shop/
+- plain http://web.shop/
+---
+apiVersion: security.istio.io/v1
+kind: AuthorizationPolicy
+metadata: {name: policy-deny-plaintext, namespace: shop}
+spec: {selector: {matchLabels: {app: web}}, action: DENY, rules: [{from: [{source: {notPrincipals: ['*']}}]}]}

@@ -1,0 +1,12 @@
+about: notPrincipals also matches plaintext.
+calls:
+- client http://web.shop/
+- guest http://web.shop/
+- plain http://web.shop/
+---
+apiVersion: security.istio.io/v1
+kind: AuthorizationPolicy
+metadata: {name: policy-not-principal, namespace: shop}
+spec:
+  selector: {matchLabels: {app: web}}
+  rules: [{from: [{source: {notPrincipals: [cluster.local/ns/shop/sa/client]}}]}]

@@ -1,0 +1,10 @@
+about: A suffix of a principal.
+calls:
+- client http://web.shop/
+- guest http://web.shop/
+- plain http://web.shop/
+---
+apiVersion: security.istio.io/v1
+kind: AuthorizationPolicy
+metadata: {name: policy-principal-suffix, namespace: shop}
+spec: {selector: {matchLabels: {app: web}}, rules: [{from: [{source: {principals: ['*/sa/client']}}]}]}

@@ -1,0 +1,20 @@
+about: An exact header value.
+calls:
+- client http://reviews.shop/ x-user:ann
+- client http://reviews.shop/ x-user:Ann
+- client http://reviews.shop/ x-user:ann x-user:bo
+- client http://reviews.shop/
+---
+apiVersion: networking.istio.io/v1
+kind: DestinationRule
+metadata: {name: versions, namespace: shop}
+spec: {host: reviews, subsets: [{name: v1, labels: {version: v1}}, {name: v2, labels: {version: v2}}]}
+---
+apiVersion: networking.istio.io/v1
+kind: VirtualService
+metadata: {name: route-header-exact, namespace: shop}
+spec:
+  hosts: [reviews]
+  http:
+  - {match: [{headers: {x-user: {exact: ann}}}], route: [{destination: {host: reviews, subset: v2}}]}
+  - {route: [{destination: {host: reviews, subset: v1}}]}

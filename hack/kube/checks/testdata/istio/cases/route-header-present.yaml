@@ -1,0 +1,19 @@
+about: An empty match asks for the header.
+calls:
+- client http://reviews.shop/ x-user:a
+- 'client http://reviews.shop/ x-user:'
+- client http://reviews.shop/
+---
+apiVersion: networking.istio.io/v1
+kind: DestinationRule
+metadata: {name: versions, namespace: shop}
+spec: {host: reviews, subsets: [{name: v1, labels: {version: v1}}, {name: v2, labels: {version: v2}}]}
+---
+apiVersion: networking.istio.io/v1
+kind: VirtualService
+metadata: {name: route-header-present, namespace: shop}
+spec:
+  hosts: [reviews]
+  http:
+  - {match: [{headers: {x-user: {}}}], route: [{destination: {host: reviews, subset: v2}}]}
+  - {route: [{destination: {host: reviews, subset: v1}}]}

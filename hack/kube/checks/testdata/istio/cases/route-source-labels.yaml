@@ -1,0 +1,19 @@
+about: The client's labels.
+calls:
+- client http://reviews.shop/
+- web http://reviews.shop/
+- guest http://reviews.shop/
+---
+apiVersion: networking.istio.io/v1
+kind: DestinationRule
+metadata: {name: versions, namespace: shop}
+spec: {host: reviews, subsets: [{name: v1, labels: {version: v1}}, {name: v2, labels: {version: v2}}]}
+---
+apiVersion: networking.istio.io/v1
+kind: VirtualService
+metadata: {name: route-source-labels, namespace: shop}
+spec:
+  hosts: [reviews]
+  http:
+  - {match: [{sourceLabels: {app: client}}], route: [{destination: {host: reviews, subset: v2}}]}
+  - {route: [{destination: {host: reviews, subset: v1}}]}

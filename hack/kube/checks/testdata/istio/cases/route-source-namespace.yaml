@@ -1,0 +1,18 @@
+about: The client's namespace.
+calls:
+- client http://reviews.shop/
+- guest http://reviews.shop/
+---
+apiVersion: networking.istio.io/v1
+kind: DestinationRule
+metadata: {name: versions, namespace: shop}
+spec: {host: reviews, subsets: [{name: v1, labels: {version: v1}}, {name: v2, labels: {version: v2}}]}
+---
+apiVersion: networking.istio.io/v1
+kind: VirtualService
+metadata: {name: route-source-namespace, namespace: shop}
+spec:
+  hosts: [reviews]
+  http:
+  - {match: [{sourceNamespace: other}], route: [{destination: {host: reviews, subset: v2}}]}
+  - {route: [{destination: {host: reviews, subset: v1}}]}

@@ -1,0 +1,19 @@
+about: withoutHeaders also matches an absent header.
+calls:
+- client http://reviews.shop/ x-user:ann
+- client http://reviews.shop/ x-user:bo
+- client http://reviews.shop/
+---
+apiVersion: networking.istio.io/v1
+kind: DestinationRule
+metadata: {name: versions, namespace: shop}
+spec: {host: reviews, subsets: [{name: v1, labels: {version: v1}}, {name: v2, labels: {version: v2}}]}
+---
+apiVersion: networking.istio.io/v1
+kind: VirtualService
+metadata: {name: route-without-header, namespace: shop}
+spec:
+  hosts: [reviews]
+  http:
+  - {match: [{withoutHeaders: {x-user: {exact: ann}}}], route: [{destination: {host: reviews, subset: v2}}]}
+  - {route: [{destination: {host: reviews, subset: v1}}]}

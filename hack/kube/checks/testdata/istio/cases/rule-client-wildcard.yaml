@@ -1,0 +1,14 @@
+about: A client's wildcard rule against the owner's exact one.
+calls:
+- guest http://web.shop/
+- guest http://reviews.shop/
+---
+apiVersion: networking.istio.io/v1
+kind: DestinationRule
+metadata: {name: rule-client-wildcard, namespace: other}
+spec: {host: '*.shop.svc.cluster.local', trafficPolicy: {tls: {mode: DISABLE}}}
+---
+apiVersion: networking.istio.io/v1
+kind: DestinationRule
+metadata: {name: rule-client-wildcard, namespace: shop}
+spec: {host: web, trafficPolicy: {tls: {mode: ISTIO_MUTUAL}}}
