@@ -93,6 +93,8 @@ type Config struct {
 	PreviewDrain func(of mesh.ClusterName) (*drainsync.PreviewDrainResponse, error)
 	// ReportChanges reports what changed about a service here. Nil: members get no report.
 	ReportChanges func(viewer mesh.ClusterName, r *changesync.ChangesRequest) *changesync.ChangeReport
+	// IstioRoots returns the roots in the setting trustIstio, in DER, and whether that is known yet. Nil: there are none.
+	IstioRoots func() (roots [][]byte, known bool)
 	// ListClients reports which local workloads call a service. Nil: members get no list.
 	ListClients func(viewer mesh.ClusterName, r *clientsync.ListClientsRequest) *clientsync.ListClientsResponse
 	// Progress is how far this cluster's proxies have followed the roots; Progressed gives a value at the start and after
@@ -234,6 +236,7 @@ func New(config Config) (*Core, error) {
 		Membership: m, Subscribers: c.publisher, Members: c.members, Reports: c.reporter.Reports, Reported: c.reporter.Watch, Document: c.document, Log: c.log,
 	})
 	c.certifier = &authority.Certifier{Membership: m, Issuer: config.RootIssuer, Lifetime: config.RootCertificateLifetime, Records: records, Log: c.log}
+	c.certifier.IstioRoots = c.askIstioRoots
 	c.checker = &checks.Checker{
 		Membership: m, Refusals: &c.refused, Document: c.document, Exports: c.exporter.exports, Contacts: c.members.Contacts, Metrics: c.Telling,
 		Links: c.links, Authority: c.authority, CatchUpFailures: c.catchUp.Failures, Unresolved: c.gateways.Failed, OneWay: c.relay.OneWay,

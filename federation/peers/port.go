@@ -22,6 +22,7 @@ import (
 	"isthmus.dev/isthmus/internal/rpc/clientsync"
 	"isthmus.dev/isthmus/internal/rpc/drainsync"
 	"isthmus.dev/isthmus/internal/rpc/hubsync"
+	"isthmus.dev/isthmus/internal/rpc/istiosync"
 	"isthmus.dev/isthmus/internal/rpc/relaysync"
 	"isthmus.dev/isthmus/internal/rpc/transfersync"
 	"isthmus.dev/isthmus/internal/transport"
@@ -37,6 +38,7 @@ func (c *Core) serve(ctx context.Context, group *errgroup.Group, listener net.Li
 	members := grpc.NewServer(slices.Concat(streams.ServerOptions(c.log), wire.ServerOptions(c.log), guard)...)
 	syncrpc.RegisterSyncServer(members, syncServer{c.publisher, c.telemetry})
 	changesync.RegisterChangesServer(members, &changesServer{core: c, budget: make(chan struct{}, 1)})
+	istiosync.RegisterIstioServer(members, &istioServer{core: c})
 	clientsync.RegisterClientsServer(members, &clientsServer{core: c, budget: make(chan struct{}, 1)})
 	drainsync.RegisterDrainServer(members, &drainServer{core: c, budget: make(chan struct{}, 1)})
 	relaysync.RegisterRelayServer(members, c.relay)

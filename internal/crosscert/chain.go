@@ -163,3 +163,13 @@ func (c Chain) WarnAt(automatic bool) time.Time {
 	}
 	return end.Add(-margin)
 }
+
+// LeadsTo reports whether a verifier with these roots accepts the chain. It checks only the last link, because the authority
+// cluster verifies the others when it imports a chain.
+func (c Chain) LeadsTo(roots []*x509.Certificate, now time.Time) bool {
+	return c.Valid(now) && slices.ContainsFunc(c.Presented(), func(cert *x509.Certificate) bool {
+		return slices.ContainsFunc(roots, func(root *x509.Certificate) bool {
+			return now.Before(root.NotAfter) && bytes.Equal(cert.RawIssuer, root.RawSubject) && cert.CheckSignatureFrom(root) == nil
+		})
+	})
+}

@@ -38,6 +38,11 @@ func (r Roots) ImportRootChain(ctx context.Context, q *rootadmin.ImportRootChain
 	if err != nil {
 		return nil, fmt.Errorf("import the root CA's certificate: %w", err)
 	}
+	if !q.GetForce() {
+		if err := r.Peers.Certifier().CheckImport(ctx, certs); err != nil {
+			return nil, err
+		}
+	}
 	done, err := r.Peers.Certifier().Import(audit.UserFrom(ctx), certs)
 	if err != nil {
 		return nil, err
@@ -49,7 +54,12 @@ func (r Roots) ImportRootChain(ctx context.Context, q *rootadmin.ImportRootChain
 }
 
 // RemoveRootChains returns the federation to roots that are only self-signed.
-func (r Roots) RemoveRootChains(ctx context.Context, _ *rootadmin.RemoveRootChainsRequest) (*rootadmin.RemoveRootChainsResponse, error) {
+func (r Roots) RemoveRootChains(ctx context.Context, q *rootadmin.RemoveRootChainsRequest) (*rootadmin.RemoveRootChainsResponse, error) {
+	if !q.GetForce() {
+		if err := r.Peers.Certifier().CheckRemoval(ctx); err != nil {
+			return nil, err
+		}
+	}
 	return &rootadmin.RemoveRootChainsResponse{}, r.Peers.Certifier().Remove(audit.UserFrom(ctx))
 }
 

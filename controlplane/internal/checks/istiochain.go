@@ -1,14 +1,10 @@
 package checks
 
 import (
-	"bytes"
-	"crypto/x509"
-	"slices"
 	"time"
 
 	pb "isthmus.dev/isthmus/api/document"
 	"isthmus.dev/isthmus/federation/document"
-	"isthmus.dev/isthmus/internal/crosscert"
 	"isthmus.dev/isthmus/internal/health"
 	"isthmus.dev/isthmus/rule"
 )
@@ -23,20 +19,11 @@ func IstioChain(m *rule.Mesh, d *document.Sealed, now time.Time) []health.Check 
 	for _, root := range d.Roots {
 		// A published root waits for its certificate before it signs. One of another CA would break the next step of a rotation.
 		inUse := root.State == pb.Root_ACTIVE || root.State == pb.Root_PUBLISHED && root.Cross() != nil
-		if inUse && !leadsTo(root.Cross(), m.Istio.Certificates(), now) {
+		if inUse && !root.Cross().LeadsTo(m.Istio.Certificates(), now) {
 			check.Status = health.Warn
 			check.Message = "our root CA has no valid certificate from Istio's, so Istio's proxies reject ours unless caCertificates lists it"
 			check.Hint = "run isthmus trust root certify; a federation has one such certificate, so move clusters with separate Istio CAs in turn"
 		}
 	}
 	return []health.Check{check}
-}
-
-// leadsTo checks only the last link. The authority cluster verified the others when it imported the chain.
-func leadsTo(chain crosscert.Chain, roots []*x509.Certificate, now time.Time) bool {
-	return chain.Valid(now) && slices.ContainsFunc(chain.Presented(), func(c *x509.Certificate) bool {
-		return slices.ContainsFunc(roots, func(root *x509.Certificate) bool {
-			return now.Before(root.NotAfter) && bytes.Equal(c.RawIssuer, root.RawSubject) && c.CheckSignatureFrom(root) == nil
-		})
-	})
 }

@@ -2,6 +2,7 @@ package authority
 
 import (
 	"cmp"
+	"context"
 	"crypto/x509"
 	"fmt"
 	"log/slog"
@@ -28,6 +29,8 @@ type Certifier struct {
 	Lifetime time.Duration
 	Records  *Records
 	Log      *slog.Logger
+	// IstioRoots asks some other members, and this cluster.
+	IstioRoots func(ctx context.Context, others []mesh.ClusterName) IstioRoots
 
 	failure atomic.Pointer[error] // written by Run
 	retried bell.Bell

@@ -144,8 +144,10 @@ func (x *CreateRootCSRResponse) GetPathLength() uint32 {
 }
 
 type ImportRootChainRequest struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Certificates  [][]byte               `protobuf:"bytes,1,rep,name=certificates,proto3" json:"certificates,omitempty"` // DER, in any order
+	state        protoimpl.MessageState `protogen:"open.v1"`
+	Certificates [][]byte               `protobuf:"bytes,1,rep,name=certificates,proto3" json:"certificates,omitempty"` // DER, in any order
+	// Skips the check whether a move from Istio depends on the present certificate.
+	Force         bool `protobuf:"varint,2,opt,name=force,proto3" json:"force,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -185,6 +187,13 @@ func (x *ImportRootChainRequest) GetCertificates() [][]byte {
 		return x.Certificates
 	}
 	return nil
+}
+
+func (x *ImportRootChainRequest) GetForce() bool {
+	if x != nil {
+		return x.Force
+	}
+	return false
 }
 
 type ImportRootChainResponse struct {
@@ -265,6 +274,7 @@ func (x *ImportRootChainResponse) GetWarnings() []string {
 
 type RemoveRootChainsRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
+	Force         bool                   `protobuf:"varint,1,opt,name=force,proto3" json:"force,omitempty"` // as in ImportRootChainRequest
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -297,6 +307,13 @@ func (x *RemoveRootChainsRequest) ProtoReflect() protoreflect.Message {
 // Deprecated: Use RemoveRootChainsRequest.ProtoReflect.Descriptor instead.
 func (*RemoveRootChainsRequest) Descriptor() ([]byte, []int) {
 	return file_api_rpc_adminrpc_root_proto_rawDescGZIP(), []int{4}
+}
+
+func (x *RemoveRootChainsRequest) GetForce() bool {
+	if x != nil {
+		return x.Force
+	}
+	return false
 }
 
 type RemoveRootChainsResponse struct {
@@ -595,16 +612,18 @@ const file_api_rpc_adminrpc_root_proto_rawDesc = "" +
 	"\asubject\x18\x03 \x01(\tR\asubject\x12\x15\n" +
 	"\x06key_id\x18\x04 \x01(\tR\x05keyId\x12\x1f\n" +
 	"\vpath_length\x18\x05 \x01(\rR\n" +
-	"pathLength\"<\n" +
+	"pathLength\"R\n" +
 	"\x16ImportRootChainRequest\x12\"\n" +
-	"\fcertificates\x18\x01 \x03(\fR\fcertificates\"\xb3\x01\n" +
+	"\fcertificates\x18\x01 \x03(\fR\fcertificates\x12\x14\n" +
+	"\x05force\x18\x02 \x01(\bR\x05force\"\xb3\x01\n" +
 	"\x17ImportRootChainResponse\x12\x17\n" +
 	"\aroot_id\x18\x01 \x01(\tR\x06rootId\x12\x16\n" +
 	"\x06issuer\x18\x02 \x01(\tR\x06issuer\x12%\n" +
 	"\x0ecorporate_root\x18\x03 \x01(\tR\rcorporateRoot\x12$\n" +
 	"\x0enot_after_unix\x18\x04 \x01(\x03R\fnotAfterUnix\x12\x1a\n" +
-	"\bwarnings\x18\x05 \x03(\tR\bwarnings\"\x19\n" +
-	"\x17RemoveRootChainsRequest\"\x1a\n" +
+	"\bwarnings\x18\x05 \x03(\tR\bwarnings\"/\n" +
+	"\x17RemoveRootChainsRequest\x12\x14\n" +
+	"\x05force\x18\x01 \x01(\bR\x05force\"\x1a\n" +
 	"\x18RemoveRootChainsResponse\"\x19\n" +
 	"\x17RetryRootRequestRequest\"N\n" +
 	"\x18RetryRootRequestResponse\x12\x16\n" +

@@ -58,7 +58,7 @@ Run it on the authority cluster.`,
 				if err != nil {
 					return err
 				}
-				return importChain(ctx, g, cp.Roots, chain)
+				return importChain(ctx, g, cp.Roots, chain, false)
 			})
 		},
 	}

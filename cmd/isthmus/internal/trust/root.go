@@ -89,6 +89,7 @@ type importDoc struct {
 
 func newRootImport(g *cli.Globals) *cobra.Command {
 	var files []string
+	var force bool
 	c := &cobra.Command{
 		Use:   "import -f FILE",
 		Short: "Import the root CA's certificate from a corporate CA",
@@ -106,16 +107,17 @@ that waits for this certificate continues. Run this command on the authority clu
 				return err
 			}
 			return withRoots(c.Context(), g, func(ctx context.Context, roots rootadmin.RootCertificationClient) error {
-				return importChain(ctx, g, roots, ders)
+				return importChain(ctx, g, roots, ders, force)
 			})
 		},
 	}
 	c.Flags().StringArrayVarP(&files, "filename", "f", nil, "file with certificates, - for stdin; repeatable")
+	c.Flags().BoolVar(&force, "force", false, "replace another CA's certificate even during a move from Istio")
 	return c
 }
 
-func importChain(ctx context.Context, g *cli.Globals, roots rootadmin.RootCertificationClient, ders [][]byte) error {
-	r, err := roots.ImportRootChain(ctx, &rootadmin.ImportRootChainRequest{Certificates: ders})
+func importChain(ctx context.Context, g *cli.Globals, roots rootadmin.RootCertificationClient, ders [][]byte, force bool) error {
+	r, err := roots.ImportRootChain(ctx, &rootadmin.ImportRootChainRequest{Certificates: ders, Force: force})
 	if err != nil {
 		return err
 	}
@@ -146,12 +148,13 @@ func readCertificates(g *cli.Globals, files []string) (ders [][]byte, err error)
 }
 
 func newRootRemove(g *cli.Globals) *cobra.Command {
-	var yes bool
+	var yes, force bool
 	c := &cobra.Command{
 		Use:   "remove",
 		Short: "Stop using a corporate CA",
-		Long: `Removes the corporate certificates of all root CAs. Rotations no longer wait for one. Mesh traffic
-is not affected, but clients that trust only the corporate root then reject workloads.`,
+		Long: `Removes the corporate certificates of all root CAs. Rotations no longer wait for one. Clients that
+trust only the corporate root then reject workloads. Those include Istio's proxies, so a federation of
+several clusters refuses while a member's trustIstio depends on the certificate.`,
 		Example: "  isthmus --context east trust root remove",
 		Args:    cobra.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error {
@@ -165,7 +168,7 @@ is not affected, but clients that trust only the corporate root then reject work
 				}
 			}
 			return withRoots(c.Context(), g, func(ctx context.Context, roots rootadmin.RootCertificationClient) error {
-				if _, err := roots.RemoveRootChains(ctx, &rootadmin.RemoveRootChainsRequest{}); err != nil {
+				if _, err := roots.RemoveRootChains(ctx, &rootadmin.RemoveRootChainsRequest{Force: force}); err != nil {
 					return err
 				}
 				return g.Printer.Print(output.View{Doc: struct{}{}, Text: func(p *output.Printer) {
@@ -175,5 +178,6 @@ is not affected, but clients that trust only the corporate root then reject work
 		},
 	}
 	c.Flags().BoolVarP(&yes, "yes", "y", false, "do not ask for confirmation")
+	c.Flags().BoolVar(&force, "force", false, "continue even if a member moves from Istio, or does not respond")
 	return c
 }

@@ -1,0 +1,61 @@
+package peers
+
+import (
+	"context"
+	"crypto/x509"
+	"time"
+
+	"google.golang.org/grpc"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+
+	"isthmus.dev/isthmus/federation/internal/authority"
+	"isthmus.dev/isthmus/federation/internal/members"
+	"isthmus.dev/isthmus/internal/istiotrust"
+	"isthmus.dev/isthmus/internal/rpc/istiosync"
+	"isthmus.dev/isthmus/mesh"
+)
+
+const (
+	istioRootsTimeout  = 5 * time.Second
+	maxIstioRootsBytes = 64 << 10
+)
+
+// askIstioRoots implements [authority.Certifier.IstioRoots]. A member of release 0.5.0 or earlier counts as having none.
+func (c *Core) askIstioRoots(ctx context.Context, others []mesh.ClusterName) authority.IstioRoots {
+	parse := func(r *istiosync.ListIstioRootsResponse) []*x509.Certificate {
+		return (&istiotrust.Setting{Roots: r.GetRoots()[:min(len(r.GetRoots()), istiotrust.MaxRoots)]}).Certificates()
+	}
+	request := &istiosync.ListIstioRootsRequest{}
+	out := members.Ask(ctx, c.members, others, istioRootsTimeout,
+		func(ctx context.Context, conn grpc.ClientConnInterface) ([]*x509.Certificate, error) {
+			r, err := istiosync.NewIstioClient(conn).ListIstioRoots(ctx, request, grpc.MaxCallRecvMsgSize(maxIstioRootsBytes))
+			if status.Code(err) == codes.Unimplemented {
+				return nil, nil
+			}
+			return parse(r), err
+		})
+	if own, err := (&istioServer{core: c}).ListIstioRoots(ctx, request); err == nil {
+		self, _ := c.Membership().Self()
+		out[self] = parse(own)
+	}
+	return out
+}
+
+// istioServer implements istiosync.IstioServer.
+type istioServer struct {
+	istiosync.UnimplementedIstioServer
+	core *Core
+}
+
+// ListIstioRoots responds to the authority cluster.
+func (s *istioServer) ListIstioRoots(context.Context, *istiosync.ListIstioRootsRequest) (*istiosync.ListIstioRootsResponse, error) {
+	if s.core.config.IstioRoots == nil {
+		return &istiosync.ListIstioRootsResponse{}, nil
+	}
+	roots, known := s.core.config.IstioRoots()
+	if !known {
+		return nil, status.Error(codes.Unavailable, "the control plane has not read MeshSettings yet")
+	}
+	return &istiosync.ListIstioRootsResponse{Roots: roots}, nil
+}
