@@ -56,7 +56,7 @@ func (m *maker) boundary() *boundary.Boundary {
 
 // meshBoundaries returns the boundaries of MeshSettings, or nil.
 func (m *maker) meshBoundaries(spec *meshconfig.MeshConfig) *boundary.Mesh {
-	out := &boundary.Mesh{All: m.boundary(), ClusterLocal: map[string]bool{}}
+	out := &boundary.Mesh{All: m.boundary(), ClusterLocal: map[string]bool{}, Clusters: m.meshClusters()}
 	for i, s := range spec.GetServiceSettings() {
 		for k, written := range s.GetHosts() {
 			at := step{"spec", "serviceSettings", i, "hosts", k}
@@ -68,10 +68,31 @@ func (m *maker) meshBoundaries(spec *meshconfig.MeshConfig) *boundary.Mesh {
 			}
 		}
 	}
-	if out.All == nil && len(out.ClusterLocal) == 0 {
+	if out.All == nil && len(out.ClusterLocal)+len(out.Clusters) == 0 {
 		return nil
 	}
 	return out
+}
+
+// maxMeshClusters limits meshClusters and istioGateways: each cluster repeats every local principal in a proxy's configuration.
+const maxMeshClusters = 32
+
+// meshClusters reads that setting. A bad name stays in the list and matches no member, because an empty list would let all of
+// them serve global names.
+func (m *maker) meshClusters() []string {
+	value := m.setting(settings.MeshClusters)
+	if n := len(value.List); n > maxMeshClusters {
+		m.invalid(value.at, "%d clusters exceed the limit of %d", n, maxMeshClusters)(
+			"name the federation in the policies' principals, and set a boundary instead")
+		return nil
+	}
+	for _, name := range value.List {
+		if mesh.ClusterName(name).Validate() != nil {
+			m.warning(mesh.CodeInvalid, value.at, "%.64q is not a cluster name, so it matches no member", name)(
+				"use the names from isthmus cluster list")
+		}
+	}
+	return value.List
 }
 
 // withBoundary adds the valid entries of an invalid object's boundary to what else it enforces, which may be nil.

@@ -36,7 +36,7 @@ var gatewayFields = fieldTable([]field{
 	{path: "spec.servers.hosts", note: "`NAMESPACE/HOST` accepts only VirtualServices from that namespace, and `./HOST` only those from the Gateway's own namespace. If Gateways claim the same port or host, the oldest wins; see [namespaces](namespaces.md).", test: "translate testdata/ingress.txtar"},
 	{path: "spec.servers.tls.httpsRedirect", standard: "false", note: "Behind a load balancer that terminates TLS, also set `numTrustedProxies`; see [redirects](http.md#redirects).", test: "translate TestGatewayRedirects"},
 	{path: "spec.servers.tls.mode", standard: "PASSTHROUGH",
-		note: "SIMPLE, MUTUAL and OPTIONAL_MUTUAL terminate TLS. PASSTHROUGH routes by SNI with the `tls` routes of VirtualServices. ISTIO_MUTUAL accepts only mesh workloads. AUTO_PASSTHROUGH is rejected, because east-west gateways are configured automatically.",
+		note: "SIMPLE, MUTUAL and OPTIONAL_MUTUAL terminate TLS. PASSTHROUGH routes by SNI with the `tls` routes of VirtualServices. ISTIO_MUTUAL accepts only mesh workloads. A server with AUTO_PASSTHROUGH is left to Istio's east-west gateway; ours are configured from the exports.",
 		test: "translate testdata/egress.txtar"},
 	{path: "spec.servers.tls.credentialName", note: "A secret in the namespace of the gateway's pods: an ordinary [TLS Secret](../tasks/ingress.md#certificates) on Kubernetes, otherwise one created with `isthmus secret create tls`.", test: "translate testdata/ingress.txtar"},
 	{path: "spec.servers.tls.credentialNames", note: "At most two: one RSA and one ECDSA certificate.", test: "config TestGateway"},
@@ -66,7 +66,15 @@ func lowerGateway(m *maker, spec *istio.Gateway) *rule.Object {
 		return nil
 	}
 	for i, s := range spec.Servers {
+		if s.GetTls().GetMode() == istio.ServerTLSSettings_AUTO_PASSTHROUGH {
+			m.info(mesh.CodeNoEffect, step{"spec", "servers", i, "tls", "mode"}, "only Istio's east-west gateway serves AUTO_PASSTHROUGH")(
+				"keep the server while any cluster has Istio's sidecars; Isthmus configures its east-west gateways from the exported services")
+			continue
+		}
 		l.Servers = append(l.Servers, m.entrance(s, i))
+	}
+	if len(l.Servers) == 0 {
+		l = nil
 	}
 	return &rule.Object{Name: m.item.ID(), Listen: l, Source: m.whole}
 }
@@ -142,9 +150,6 @@ func (m *maker) encrypted(s *istio.Server, out *rule.Server, at func(...any) []a
 		m.info(mesh.CodeNoEffect, at("tls", "httpsRedirect"), "httpsRedirect has no effect on port %d, whose protocol is %s", out.Port, strings.ToUpper(s.GetPort().GetProtocol()))("set httpsRedirect on a server whose protocol is HTTP")
 	}
 	switch tls.GetMode() {
-	case istio.ServerTLSSettings_AUTO_PASSTHROUGH:
-		m.invalid(at("tls", "mode"), "AUTO_PASSTHROUGH is not needed: Isthmus configures its east-west gateways from the exported services")(
-			"keep it while Istio's other clusters use it, and run isthmus migrate; without Istio, delete it and export the services")
 	case istio.ServerTLSSettings_ISTIO_MUTUAL:
 		if out.Mesh = true; tls.CredentialName+tls.CaCertCredentialName != "" || len(tls.CredentialNames) > 0 {
 			m.invalid(at("tls", "credentialName"), "with ISTIO_MUTUAL the gateway presents its mesh certificate, so a credential cannot be set")("remove credentialName, or set mode: MUTUAL")

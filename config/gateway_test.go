@@ -45,7 +45,6 @@ func TestGateway(t *testing.T) {
 		{"TLS of no protocol that ends", "{port: {number: 443, protocol: TLS}, hosts: ['*'], tls: {mode: SIMPLE, credentialName: c}}", "", "max TLSv1_3 alpn [] shows [c]"},
 		{"callers of the mesh", https("mode: ISTIO_MUTUAL"), "", "mesh mTLS requests"},
 		{"callers of the mesh, and a certificate", https("mode: ISTIO_MUTUAL, credentialName: c"), "spec.servers[0].tls.credentialName", "presents its mesh certificate"},
-		{"what gateways between clusters do", https("mode: AUTO_PASSTHROUGH"), "spec.servers[0].tls.mode", "isthmus service export"},
 		{"a file in the place of a secret", https("mode: SIMPLE, serverCertificate: /c, privateKey: /k"), "spec.servers[0].tls.serverCertificate", "isthmus secret create tls"},
 		{"what Istio does not do", "{port: {number: 80, protocol: HTTP, targetPort: 8080}, hosts: ['*'], defaultEndpoint: '127.0.0.1:1'}", "spec.servers[0].port.targetPort", "Istio ignores it too"},
 		{"an address", "{port: {number: 80, protocol: HTTP}, hosts: ['*'], bind: 10.0.0.1}", "", "plaintext requests at 10.0.0.1"},

@@ -2,11 +2,15 @@ package config
 
 import (
 	"bytes"
+	"maps"
+	"net/netip"
 	"slices"
+	"strconv"
 	"strings"
 
 	"isthmus.dev/isthmus/internal/istiotrust"
 	"isthmus.dev/isthmus/internal/settings"
+	"isthmus.dev/isthmus/mesh"
 )
 
 // istioTrust returns the field trustIstio of MeshSettings, or nil.
@@ -41,4 +45,49 @@ func (m *maker) istioTrust() *istiotrust.Setting {
 		return out
 	}
 	return nil
+}
+
+// maxIstioGateways limits the addresses of one cluster.
+const maxIstioGateways = 8
+
+// istioGateways returns the field istioGateways of MeshSettings, or nil. trusted is whether that sets trustIstio.
+func (m *maker) istioGateways(trusted bool) map[string][]string {
+	const fix = "list the addresses of the Service istio-eastwestgateway, such as 203.0.113.7:15443; isthmus migrate prints the setting"
+	value := m.setting(settings.IstioGateways)
+	switch n := len(value.Map); {
+	case n == 0:
+		return nil
+	case n > maxMeshClusters:
+		m.invalid(value.at, "%d clusters exceed the limit of %d", n, maxMeshClusters)("list only the clusters that still run Istio")
+		return nil
+	case !trusted:
+		m.warning(mesh.CodeNoEffect, value.at, "istioGateways has no effect without trustIstio")("set trustIstio, or remove this field")
+	}
+	out := map[string][]string{}
+	for _, cluster := range slices.Sorted(maps.Keys(value.Map)) {
+		at, addresses := step{"spec", settings.IstioGateways.Field, cluster}, value.Map[cluster]
+		if err := mesh.ClusterName(cluster).Validate(); err != nil {
+			m.invalid(at, "%v", err)("use the names from isthmus cluster list")
+		}
+		if n := len(addresses); n == 0 || n > maxIstioGateways {
+			m.invalid(at, "%d addresses are listed, expected 1 to %d", n, maxIstioGateways)(fix)
+			continue
+		}
+		for _, address := range addresses {
+			if !isGatewayAddress(address) {
+				m.invalid(at, "%.64q is not the HOST:PORT of a gateway", address)(fix)
+			}
+		}
+		out[cluster] = slices.Compact(slices.Sorted(slices.Values(addresses)))
+	}
+	return out
+}
+
+func isGatewayAddress(address string) bool {
+	if at, err := netip.ParseAddrPort(address); err == nil {
+		return at.Port() != 0 && at.Addr().IsGlobalUnicast() && at.Addr().Zone() == ""
+	}
+	host, port, _ := strings.Cut(address, ":")
+	number, err := strconv.ParseUint(port, 10, 16)
+	return err == nil && number != 0 && mesh.IsSubdomain(host) && strings.Trim(host, "0123456789.") != ""
 }

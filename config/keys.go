@@ -41,7 +41,11 @@ func mistakenKeys(root *yaml.Node) (out []mistakenKey) {
 			place.kind = text(root, "kind")
 		}
 		for i := 0; i+1 < min(elements(n), 2*maxElements); i += 2 {
-			if m := settings.Check(place.kind, n.Content[i].Value, place.noun == "label"); m != nil {
+			m := settings.Check(place.kind, n.Content[i].Value, place.noun == "label")
+			if m == nil && place.kind == KindNamespace && child(n, settings.Export.Key) == nil {
+				m = settings.CheckWithoutExport(n.Content[i].Value)
+			}
+			if m != nil {
 				out = append(out, mistakenKey{m, place, n.Content[i], n.Content[i+1].Value})
 			}
 		}
@@ -69,7 +73,7 @@ func reportKeys(doc document, object mesh.ObjectName, r *report) {
 			level, code, effect := mesh.LevelWarning, mesh.CodeAnnotation, ""
 			if s := k.Meant; s != nil && s.Restricts && settings.HasOurPrefix(k.key.Value) {
 				switch inForce := child(child(child(doc.root, "metadata"), "annotations"), s.Key); {
-				case inForce == nil || !slices.Contains(s.On, object.Kind):
+				case inForce == nil || !slices.Contains(s.On, object.Kind) || k.path == "metadata.annotations" && k.key.Value == s.Key:
 					code, effect = mesh.CodeLostRestriction, fmt.Sprintf(", so %q restricts nothing", k.value)
 				case inForce.Value != k.value:
 					code, effect = mesh.CodeLostRestriction, fmt.Sprintf(", so %s applies instead of %q", s.Key, k.value)

@@ -81,6 +81,7 @@ func lowerMeshSettings(m *maker, spec *meshconfig.MeshConfig) *rule.Object {
 	}
 	m.tenancy(spec, out)
 	out.HostOwners, out.Istio = m.hostOwners(), m.istioTrust()
+	out.IstioGateways = m.istioGateways(out.Istio != nil)
 	out.Protocols, out.FailureDetection = m.protocolSettings(spec), resilience.Profile(m.setting(settings.FailureDetection).Text)
 	out.Localities.Spill, out.Localities.Boundaries = m.spill(), m.meshBoundaries(spec)
 	out.LoadAllHosts = m.setting(settings.LoadHosts).Text == "All"

@@ -32,7 +32,10 @@ func sampleValues(s *settings.Setting) (out []any) {
 	case settings.Int:
 		return []any{s.Min, s.Max, s.Max + 1}
 	case settings.ListMap:
-		return []any{map[string][]string{"example.com": {"shop"}}, map[string][]string{"cluster.local": {istioRoot}}}
+		return []any{
+			map[string][]string{"example.com": {"shop"}}, map[string][]string{"cluster.local": {istioRoot}},
+			map[string][]string{"west": {"192.0.2.1:15443"}},
+		}
 	}
 	for _, word := range append([]string{"shop", "region/eu"}, s.Values...) {
 		if s.Type == settings.List {

@@ -21,6 +21,8 @@ type Backends struct {
 	Served bool
 	// Edge is set if the service is exported and a ready edge proxy serves its instances without a sidecar.
 	Edge bool
+	// Bridged are the Instances of an exported service that other clusters reach through Istio's east-west gateway.
+	Bridged map[WorkloadName]bool `json:"-"`
 	// Pods are the records of an exported headless Service, by hostname. OmittedPods counts those beyond [MaxPodRecords].
 	Pods        []PodRecord
 	OmittedPods int
@@ -36,7 +38,7 @@ func (b *Backends) Callable() []*Workload {
 	}
 	return slices.DeleteFunc(slices.Clone(b.Instances), func(w *Workload) bool {
 		_, foreign := b.Foreign[w.Address]
-		return foreign || w.Bare && !b.Edge
+		return foreign || w.Bare && !b.Edge && !b.Bridged[w.Name]
 	})
 }
 

@@ -99,6 +99,8 @@ type Trust struct {
 	// They come from MeshSettings, so only the Trust by which proxies are served has them.
 	IstioDomain TrustDomain `json:",omitempty"`
 	IstioPEM    []byte      `json:",omitempty"`
+	// IstioGateways are the HOST:PORT addresses of that mesh's east-west gateways, by cluster; nil without IstioDomain.
+	IstioGateways map[string][]string `json:",omitempty"`
 }
 
 // Member gives the member of that name.

@@ -23,6 +23,8 @@ type Mesh struct {
 	GatewayNamespaces []string `json:",omitempty"`
 	// Istio is the Istio mesh whose workloads count as this cluster's; nil if there is none.
 	Istio *istiotrust.Setting `json:",omitempty"`
+	// IstioGateways are the HOST:PORT addresses of that mesh's east-west gateways, by cluster.
+	IstioGateways map[string][]string `json:",omitempty"`
 	// Closed says that connections to what no service names are refused; else they pass.
 	Closed bool
 	// Open says that calls come encrypted or in clear text where no object says in which form: so in Kubernetes, where callers without
@@ -171,4 +173,12 @@ func (m *Mesh) Owners() hostowners.Table {
 		return nil
 	}
 	return m.HostOwners
+}
+
+// Clusters returns the setting meshClusters, sorted. m may be nil.
+func (m *Mesh) Clusters() []string {
+	if m == nil || m.Localities.Boundaries == nil {
+		return nil
+	}
+	return m.Localities.Boundaries.Clusters
 }

@@ -85,7 +85,7 @@ func (p Principals) callers(c Callers) (Callers, bool) {
 	for _, id := range c.Any {
 		known[id] = true
 	}
-	for _, more := range []func(Identity) []Identity{p.gateways, p.aliased} {
+	for _, more := range []func(Identity) []Identity{p.gateways, p.aliased, p.inMeshClusters} {
 		for _, id := range c.Any {
 			for _, other := range more(id) {
 				if !known[other] {
@@ -137,6 +137,28 @@ func (p Principals) aliased(id Identity) []Identity {
 	}
 	for _, alias := range p.aliases() {
 		out = append(out, Identity{Domain: alias, Path: id.Path})
+	}
+	return out
+}
+
+// inMeshClusters returns id in the other clusters of meshClusters. Unlike an alias, that setting does not widen a principal that
+// names one cluster.
+func (p Principals) inMeshClusters(id Identity) (out []Identity) {
+	if id.Domain != "" || p.Federation == "" {
+		return nil
+	}
+	for _, cluster := range p.Mesh.Clusters() {
+		domain := string(mesh.TrustDomainOf(mesh.ClusterName(cluster), p.Federation))
+		switch {
+		case domain == string(p.Domain) || mesh.ClusterName(cluster).Validate() != nil:
+		case id.Ends != "":
+			out = append(out, Identity{Domain: domain, Path: "/**" + id.Ends})
+			if suffix, rest, ok := strings.Cut(id.Ends, "/"); ok && strings.HasSuffix(domain, suffix) {
+				out = append(out, Identity{Domain: domain, Path: "/" + rest})
+			}
+		case id.Like == "" || Like(id.Like, domain):
+			out = append(out, Identity{Domain: domain, Path: id.Path})
+		}
 	}
 	return out
 }

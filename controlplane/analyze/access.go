@@ -146,7 +146,7 @@ func (a *analysis) moved(said *rule.Access, s *selection) {
 		names := map[string]bool{}
 		for _, w := range s.workloads {
 			for _, service := range a.servicesOf(w) {
-				if self != nil && self.Exports(service) {
+				if self != nil && self.Exports(service) && a.leavesMesh(service.Export) {
 					names[service.Name.String()] = true
 				}
 			}
@@ -156,14 +156,26 @@ func (a *analysis) moved(said *rule.Access, s *selection) {
 	if len(exported) == 0 {
 		return
 	}
+	where := "this cluster"
+	if len(a.snapshot.Mesh.Clusters()) > 0 {
+		where += " and in meshClusters"
+	}
 	for i := range said.Rules {
 		if m := said.Rules[i].HTTP; m == nil || !slices.ContainsFunc(m.Peers, a.onlyHere) {
 			continue
 		}
 		f := string(a.snapshot.Trust.Federation)
 		a.add(mesh.LevelWarning, mesh.CodeOwnClusterOnly, said.Rules[i].Origin, "to allow clients in other clusters, add a principal: "+f+"/ns/<namespace>/sa/<account> for any cluster, or <cluster>."+f+"/… for one cluster",
-			"%s is exported, but the rule allows only clients in this cluster", several.Of(exported, mostListed))
+			"%s is exported, but the rule allows only clients in %s", several.Of(exported, mostListed), where)
 	}
+}
+
+// leavesMesh reports whether an export admits a member whose workloads policies do not treat as local.
+func (a *analysis) leavesMesh(export *mesh.Export) bool {
+	t, local := a.snapshot.Trust, a.snapshot.Mesh.Clusters()
+	return len(local) == 0 || slices.ContainsFunc(t.Members, func(m mesh.Member) bool {
+		return m.Name != t.Self && mesh.Admits(export.To, m.Name) && !slices.Contains(local, string(m.Name))
+	})
 }
 
 // onlyHere tells whether a source lets in nobody but workloads of this cluster.

@@ -8,6 +8,9 @@ import (
 
 // unexported reports whether a workload is a WorkloadEntry that other clusters cannot reach through a service.
 func (z *Analyzer) unexported(service *mesh.Service, w *mesh.Workload) bool {
+	if b := z.snapshot.Backends.At(service.Name); b != nil && b.Bridged[w.Name] {
+		return false
+	}
 	// Partial input does not show whether an edge proxy runs.
 	return service.Export != nil && w.Bare && (w.Machine || !service.Listed) && len(z.snapshot.Edges) == 0 && !z.coverage.partial
 }

@@ -5,6 +5,7 @@ import (
 	"net/netip"
 	"slices"
 
+	"isthmus.dev/isthmus/controlplane/internal/istiopeers"
 	"isthmus.dev/isthmus/controlplane/internal/tlsgap"
 	"isthmus.dev/isthmus/controlplane/translate"
 	"isthmus.dev/isthmus/controlplane/world"
@@ -138,7 +139,7 @@ func (z *Analyzer) withoutSidecars(wildcard mesh.Host) []mesh.Host {
 		return nil
 	}
 	behindEdge := func(e translate.Exporter) bool {
-		return e.Remote != nil && slices.ContainsFunc(e.Remote.Slots, func(s mesh.Slot) bool { return s.Edge })
+		return e.Remote != nil && slices.ContainsFunc(e.Remote.Slots, istiopeers.Plaintext)
 	}
 	return z.unmeshed.get(wildcard, func() []mesh.Host {
 		return slices.DeleteFunc(slices.Clone(z.covered(wildcard)), func(name mesh.Host) bool {

@@ -221,6 +221,13 @@ func newPeers(c Config, cluster platform.Cluster, stored *peers.State, local *ob
 		HubPorts: c.HubPorts, KeepsTunnels: func(ctx context.Context) error { return settings.RaiseFormat(ctx, dataformat.Tunnels) },
 		ReportChanges: newReporter(local, c.DashboardURL).For,
 		ListClients:   inspection.Member{Snapshot: state.Snapshot, Window: telemetry.Metrics.Window}.ListClients,
+		IstioRoots: func() ([][]byte, bool) {
+			s := state.Snapshot()
+			if s.Mesh == nil || s.Mesh.Istio == nil {
+				return nil, s.Ready
+			}
+			return s.Mesh.Istio.Roots, true
+		},
 		View: func() (catalog.View, bool) {
 			s, gateways := state.Snapshot(), local.Proxies.Tracker.Gateways()
 			return catalog.View{
@@ -271,6 +278,6 @@ func (r *process) allChecks(cluster platform.Cluster, local *observability.Clust
 			enrollment.Checks(ctx), newRestores(local, core).Checks(), local.Membership.CheckRootKeys(), local.Schedule.Checks(now),
 			checks.GatewayIPv6(s.Identity, s.Workloads, p.Tracker.All()), checks.Tunnels(s.Trust, r.HubPorts, p.Tracker.Tunnels()),
 			checks.GatewayGuards(s), checks.MemberAliases(s), checks.IstioChain(s.Mesh, local.Membership.Roster().Current(), now),
-			checks.OldProxies(local.Membership.Roster().Current(), r.RejectOldProxies))))
+			checks.IstioGateways(s), checks.MeshClusters(s), checks.OldProxies(local.Membership.Roster().Current(), r.RejectOldProxies))))
 	}
 }

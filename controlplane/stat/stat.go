@@ -204,16 +204,19 @@ func fold(rows iter.Seq[*telemetry.Row], self mesh.ClusterName, level Level) (ca
 	return callers, servers, also
 }
 
-// unproxied reports whether a client's calls reached a pod of its cluster that does not report them. Such a pod presents a
+// unproxied reports whether a client's calls reached a pod that does not report them. Such a pod presents a
 // certificate of Istio's trust domain, or responds without any.
 func unproxied(s *traffic.Series) bool {
-	if s.Reporter != traffic.Source || s.Destination.Cluster != s.Source.Cluster || s.Source.Principal == "" {
+	if s.Reporter != traffic.Source || s.Source.Principal == "" {
 		return false
 	}
 	if s.Destination.Principal == "" {
-		return !s.Failed() || s.Code != 0 && s.Flags == ""
+		return s.Destination.Cluster == s.Source.Cluster && (!s.Failed() || s.Code != 0 && s.Flags == "")
 	}
-	return betweenMeshes(s)
+	client, _, _ := strings.Cut(s.Source.Principal, "/")
+	server, _, _ := strings.Cut(s.Destination.Principal, "/")
+	_, federation, _ := strings.Cut(client, ".")
+	return server != client && server != string(s.Destination.Cluster)+"."+federation
 }
 
 // betweenMeshes reports whether the ends of a call are in one cluster, but in two trust domains.

@@ -91,6 +91,12 @@ func (h *Host) boundariesFor(r *Resolved, rules rule.Effective) boundary.List {
 	if _, listed := r.Host.ClusterLocal(); !listed {
 		out = append(out, h.clusterLocal()...)
 	}
+	// A backend that is not global itself is reached by its clusterset name. Only this cluster's own routes can ask for all of that.
+	asked := rules.Producer == "" && r.Target.Host == r.Host.Name
+	if m := h.Localities.Boundaries; m != nil && len(m.Clusters) > 0 && h.Global && r.Host.ClusterSet && !asked {
+		clusters := append([]string{string(h.Self.Cluster)}, m.Clusters...)
+		out = append(out, &boundary.Boundary{By: "meshClusters of MeshSettings", Clusters: clusters})
+	}
 	if to := r.Host; to.NotGlobal && to.hasPods() && r.Target.Host == to.Service.LocalHost() { // in the owner's route
 		out = append(out, h.ownClusterOnly(mesh.AnnotationGlobal+" of Service "+to.Service.String())...)
 	}

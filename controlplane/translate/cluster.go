@@ -65,7 +65,7 @@ func (h *Host) cluster(p mesh.Port, subset, name, stat string, of []mesh.Cluster
 		connections, ejections, offer := pool.TCP, ejection.TCP, offerTCP
 		if p.Protocol.IsHTTP() {
 			ejections = ejection.HTTP
-			connections, offer = h.meshPool(p, widened(pool), bare, atGateway(rules))
+			connections, offer = h.meshPool(p, widened(pool), bare || slices.ContainsFunc(of, h.HasBridge), atGateway(rules))
 		} else if p.TLS && demandsMeshTLS(said) && pool.Speech != rule.ByPort { // for requests to a gateway; see Host.accepts
 			connections = h.applicationPool(pool, applicationVersions(p, pool, atGateway(rules)), nil)
 		}
@@ -196,6 +196,9 @@ func (h *Host) writeTLS(l *linker, p mesh.Port, of []mesh.ClusterName, bare bool
 		h.writeIstioTLS(l, p)
 	}
 	for i, name := range of {
+		if h.HasBridge(name) {
+			h.writeBridgeTLS(l, p, name)
+		}
 		sni := ""
 		if name == h.Self.Cluster {
 			sni = mesh.SNI(p.Number, "", h.Name) // one name for all instances; each slot of another cluster has its own

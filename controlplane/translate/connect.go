@@ -49,7 +49,7 @@ func connect(all []Linked) []Linked {
 }
 
 func lacksSidecar(to Resolved) bool {
-	return to.Host != nil && (to.Host.SkipsMTLS(to.Said) || to.Host.Bare())
+	return to.Host != nil && (to.Host.SkipsMTLS(to.Said) || to.Host.Bare() || to.Host.usesBridge())
 }
 
 // inboundConnect returns the server's route for CONNECT, or nil if no ALLOW rule names the method. Only those rules

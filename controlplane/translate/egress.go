@@ -20,15 +20,20 @@ func (v *view) egress(out Resources) {
 		if m.Name == v.self || len(m.Gateways) == 0 {
 			continue
 		}
-		proxy := tcpTo(EgressName(m.Name), GatewayClusterName(m.Name))
-		proxy.MaxConnectAttempts = u32(gatewayAttempts)
-		out.add(xds.ListenerType, EgressName(m.Name), &listenerv3.Listener{
-			Name:              EgressName(m.Name),
-			ListenerSpecifier: &listenerv3.Listener_InternalListener{InternalListener: &listenerv3.Listener_InternalListenerConfig{}},
-			FilterChains:      []*listenerv3.FilterChain{{Name: "gateway", Filters: []*listenerv3.Filter{filter("envoy.filters.network.tcp_proxy", proxy)}}},
-		})
+		out.add(xds.ListenerType, EgressName(m.Name), egressListener(m.Name))
 		out.add(xds.ClusterType, GatewayClusterName(m.Name), gateways(m))
 		out.add(xds.EndpointType, GatewayClusterName(m.Name), gatewayEndpoints(m))
+	}
+	v.bridges(out)
+}
+
+func egressListener(to mesh.ClusterName) *listenerv3.Listener {
+	proxy := tcpTo(EgressName(to), GatewayClusterName(to))
+	proxy.MaxConnectAttempts = u32(gatewayAttempts)
+	return &listenerv3.Listener{
+		Name:              EgressName(to),
+		ListenerSpecifier: &listenerv3.Listener_InternalListener{InternalListener: &listenerv3.Listener_InternalListenerConfig{}},
+		FilterChains:      []*listenerv3.FilterChain{{Name: "gateway", Filters: []*listenerv3.Filter{filter("envoy.filters.network.tcp_proxy", proxy)}}},
 	}
 }
 

@@ -10,6 +10,7 @@ import (
 	"google.golang.org/protobuf/reflect/protoreflect"
 
 	"isthmus.dev/isthmus/controlplane/internal/eligibility"
+	"isthmus.dev/isthmus/controlplane/internal/istiopeers"
 	"isthmus.dev/isthmus/mesh"
 	"isthmus.dev/isthmus/mesh/traffic"
 	"isthmus.dev/isthmus/rule"
@@ -226,20 +227,23 @@ func slotEndpoints(h *Host, e *Exporter, p mesh.Port, part selector) []candidate
 	for _, slot := range slots {
 		at := mesh.Locality{Region: e.Region, Zone: slot.Zone}
 		selected, fallback := part.selects(e.Cluster, at, slot.Labels)
-		if !selected || part.onlyMeshed && slot.Edge {
+		if !selected || !eligibility.Reaches(slot, h.HasBridge(e.Cluster), part.onlyMeshed) {
 			continue
 		}
 		c := candidate{from: e, locality: at, cluster: e.Cluster, name: slotKey(slot.Index), fallback: fallback, failed: slot.Failed, starting: slot.Starting}
 		if slices.Contains(slot.Down, p.Number) {
 			c.failed += slot.Healthy
 		} else if slot.Healthy > 0 {
-			address := internalAddress(EgressName(e.Cluster), SlotEndpoint(h.Service, p.Number, slot))
+			via, sni := e.Cluster, mesh.SlotSNI(slot.Index, p.Number, "", h.Service.ClusterSetHost())
 			facts := peerFacts(slotPeer(e.Cluster, h.Service.Namespace, slot))
 			if p.Detect || !p.Protocol.IsHTTP() {
 				facts = append(facts, carriesOpaque...)
 			}
+			if istiopeers.Bridged(slot) {
+				via, sni, facts = bridgeTo(e.Cluster), h.bridgeSNI(e, p.Number, slot, part), append(facts, behindBridge(e.Cluster)...)
+			}
 			c.ready, c.weight = slot.Healthy, min(slot.Healthy, maxWeight)
-			c.endpoint = lbEndpoint(address, mesh.SlotSNI(slot.Index, p.Number, "", h.Service.ClusterSetHost()), facts, c.weight)
+			c.endpoint = lbEndpoint(internalAddress(EgressName(via), SlotEndpoint(h.Service, p.Number, slot)), sni, facts, c.weight)
 		}
 		out = append(out, c)
 	}

@@ -3,6 +3,7 @@ package translate
 import (
 	"cmp"
 	"net/netip"
+	"slices"
 
 	"isthmus.dev/isthmus/mesh"
 	"isthmus.dev/isthmus/rule"
@@ -14,6 +15,7 @@ import (
 // local is nil if this cluster has no such Service. DNS then returns the address of set. vip is the one that a deleted Service
 // retains for a while, if any.
 func GlobalHost(local, set *Host, vip netip.Addr) *Host {
+	set = set.inMeshClusters()
 	if local == nil {
 		h := *set
 		h.Name, h.ClusterSet, h.Global = set.Service.LocalHost(), false, true
@@ -42,6 +44,24 @@ func GlobalHost(local, set *Host, vip netip.Addr) *Host {
 		}
 	}
 	return &h
+}
+
+// inMeshClusters returns a clusterset name without the endpoints and the rules of the members that meshClusters omits.
+func (h *Host) inMeshClusters() *Host {
+	omitted := func(c mesh.ClusterName) bool {
+		return c != h.Self.Cluster && !h.Localities.Boundaries.ServesGlobalNames(string(c))
+	}
+	outside := func(e Exporter) bool { return omitted(e.Cluster) }
+	if !slices.ContainsFunc(h.Exporters, outside) {
+		return h
+	}
+	out := *h
+	out.Exporters = slices.DeleteFunc(slices.Clone(h.Exporters), outside)
+	out.Producers = slices.DeleteFunc(slices.Clone(h.Producers), func(p *rule.Producer) bool { return omitted(p.Cluster) })
+	if omitted(h.Owner) { // a name is global only while an exporter remains
+		out.Owner, out.Yields = out.Exporters[0].Cluster, false
+	}
+	return &out
 }
 
 // compatible reports whether the traffic for one port can go to another. A port without a declared protocol accepts requests too.

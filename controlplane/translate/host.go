@@ -42,11 +42,14 @@ type Self struct {
 	TrustDomainAliases string
 	// istio is [mesh.Trust.IstioDomain].
 	istio mesh.TrustDomain
+	// bridges are the [bridgedClusters], separated by spaces.
+	bridges string
 }
 
 // SelfOf reads it from the federation document; the others are the fields of their names.
 func SelfOf(t *mesh.Trust, root string, scopes *rule.Scopes) Self {
 	s := Self{Cluster: t.Self, Federation: t.Federation, Root: root, Scopes: scopes, istio: t.IstioDomain}
+	s.bridges = strings.Join(bridgedClusters(t), " ")
 	if m, ok := t.Member(t.Self); ok {
 		s.Region = m.Region
 	}

@@ -33,6 +33,9 @@ func (in *inbound) inboundTCP(p *appPort) *choice {
 	exported := in.exportChains(p, in.callers(p.tcp(), nil))
 	local := in.opaqueChains(p, p.name(mesh.TCP)+localSuffix, in.callers(nil, nil))
 	branches := []*branch{when(inputContains(&networkv3.ServerNameInput{}, ".svc.cluster.local"), local)}
+	if in.trust.IstioGateways != nil { // Istio's gateway knows only the local name
+		branches = append([]*branch{when(isBridged(), exported)}, branches...)
+	}
 	if both.istio != "" {
 		branches = append(both.istioChains(p), branches...)
 	}

@@ -70,13 +70,20 @@ func (h *Host) writeIstioTLS(l *linker, p mesh.Port) {
 	if p.Protocol.IsHTTP() {
 		offer = offerIstioHTTP
 	}
+	l.matchedSocket(istioKey, func() {
+		l.verifyingSocket(byIstio, h.acceptedServers(identities), offer, mesh.SNI(p.Number, "", h.Name))
+	})
+}
+
+// matchedSocket appends the transport socket that write produces, for the endpoints whose clearKey has a value.
+func (l *linker) matchedSocket(value string, write func()) {
 	at := l.open(cluster.match)
-	l.text(socketMatchFields.name, "|"+istioKey) // no cluster has this name
+	l.text(socketMatchFields.name, "|"+value) // no cluster has this name
 	match := l.open(socketMatchFields.match)
-	l.textEntry(structFields, clearKey, istioKey)
+	l.textEntry(structFields, clearKey, value)
 	l.close(match)
 	inside := l.open(socketMatchFields.socket)
-	l.verifyingSocket(byIstio, h.acceptedServers(identities), offer, mesh.SNI(p.Number, "", h.Name))
+	write()
 	l.close(inside)
 	l.close(at)
 }

@@ -20,6 +20,7 @@ type part struct {
 //
 // Envoy has one protocol, one pool and one outlier detection for all endpoints of a cluster. Parts are therefore needed if
 // exporters set different policies, or if some local endpoints have no sidecar, unless a rule mixes the clusters.
+// Endpoints behind a bridge use the same protocol as those without a sidecar.
 func (h *Host) Parts(rules rule.Effective, p mesh.Port, subset string) []mesh.ClusterName {
 	return namesOf(h.parts(rules, p.ForRequests(), subset))
 }
@@ -38,7 +39,7 @@ func (h *Host) parts(rules rule.Effective, p mesh.Port, destination string) []pa
 	}
 	subset := subsetOf(destination)
 	r := h.ranking(rules, p, destination)
-	if r.lb.Mixes() || !h.policiesDiffer(rules, p, subset) && (!p.Protocol.IsHTTP() || !h.Bare()) {
+	if r.lb.Mixes() || !h.policiesDiffer(rules, p, subset) && (!p.Protocol.IsHTTP() || !h.Bare() || h.usesBridge()) {
 		return nil
 	}
 	var out []part

@@ -63,12 +63,13 @@ func (h *Host) gapsOf(e *Exporter, p mesh.Port, part selector, t *rule.ClientTLS
 	has := func(zone string, labels map[string]string) bool {
 		return inSubset(part.subset, e.Cluster, mesh.Locality{Region: e.Region, Zone: zone}, labels)
 	}
+	plaintext := func(s mesh.Slot) bool { return istiopeers.Plaintext(s) && has(s.Zone, s.Labels) }
 	direct := !h.ClusterSet && e.Local != nil && e.Local.Headless && part.subset == nil
 	switch {
 	case t.Encrypts() && !direct: // the Envoy cluster originates TLS
 	case h.Plain():
 		out = append(out, tlsgap.Gap{Demand: t, Server: string(h.Name)})
-	case e.Remote != nil && slices.ContainsFunc(e.Remote.Slots, func(s mesh.Slot) bool { return s.Edge && has(s.Zone, s.Labels) }):
+	case e.Remote != nil && slices.ContainsFunc(e.Remote.Slots, plaintext):
 		out = append(out, tlsgap.Gap{Demand: t, Server: "pods of " + string(h.Name) + " in cluster " + string(e.Cluster)})
 	case e.Backends != nil && e.Backends.Bare:
 		for _, w := range e.Backends.Instances {

@@ -30,6 +30,7 @@ func (r ranking) judge(d Destination, limits boundary.List) []eligibility.Verdic
 	for i := range all {
 		e := &h.Exporters[i]
 		all[i] = eligibility.Exporter{Exporter: &e.Exporter, Backends: e.Backends, HasGateway: e.Reachable, Policies: e.policies, Port: q.Port}
+		all[i].HasBridge = h.HasBridge(e.Cluster)
 		if e.standIn != nil {
 			all[i].Port = e.standIn.Port.Number
 		}

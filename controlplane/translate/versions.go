@@ -128,7 +128,7 @@ func withVersions(pool *rule.Part, v httpVersions, settings rule.Protocols,
 // DiffersAtGateways reports whether ingress gateways need other Envoy clusters for the host than sidecars do.
 func (h *Host) DiffersAtGateways() bool {
 	return slices.ContainsFunc(h.Ports, func(p mesh.Port) bool { return p.Detect }) &&
-		(h.Plain() || h.Bare() || h.Self.Protocols.PreserveHeaderCase || h.Rules != nil && len(h.Rules.Policies) > 0)
+		(h.Plain() || h.Bare() || h.usesBridge() || h.Self.Protocols.PreserveHeaderCase || h.Rules != nil && len(h.Rules.Policies) > 0)
 }
 
 func atGateway(rules rule.Effective) bool { return isGatewayView(rules.Caller.View) }

@@ -52,7 +52,7 @@ func (s *Snapshot) admissionOf(name mesh.ServiceName) *admission.Summary {
 	gates := s.gatesOf(name.Namespace)
 	for _, w := range backends.Instances {
 		var guard rule.Guard
-		if !w.Bare {
+		if !w.Bare || backends.Bridged[w.Name] { // Istio enforces the same policies
 			guard.Said = rule.GuardFor(s.Injected(w).LabelSets(), gates, s.Mesh).Said
 		}
 		if !slices.ContainsFunc(guards, guard.Same) {

@@ -2,6 +2,7 @@ package world
 
 import (
 	"maps"
+	"slices"
 
 	"isthmus.dev/isthmus/config"
 	"isthmus.dev/isthmus/internal/pmap"
@@ -13,7 +14,7 @@ import (
 func (s *state) isGlobal(name mesh.ServiceName) bool {
 	imported, service := s.Imports.At(name), s.Services.At(name)
 	switch {
-	case imported == nil:
+	case imported == nil || !slices.ContainsFunc(imported.Exporters, s.servesGlobalNames):
 		return false
 	case service == nil:
 		// The name must be free, and have one address. As for a ServiceImport, Kubernetes must have the namespace.
@@ -36,6 +37,10 @@ func (s *state) isGlobal(name mesh.ServiceName) bool {
 	return exists && s.globalByDefault() && !name.IsKubernetesOwn() && name.Namespace != mesh.SystemNamespace
 }
 
+func (s *state) servesGlobalNames(e mesh.Exporter) bool {
+	return e.Local != nil || s.Mesh.LocalityDefaults().Boundaries.ServesGlobalNames(string(e.Cluster))
+}
+
 func (s *state) hasWorkloads(namespace string) bool {
 	return s.workloads.at(pair{namespace: namespace}).Len() > 0
 }
@@ -54,7 +59,7 @@ func (f *folding) joinGlobal() {
 			namespacesChanged = namespacesChanged || f.old.hasWorkloads(w.Namespace) != s.hasWorkloads(w.Namespace)
 		}
 	}
-	if f.namespaced || f.old.globalByDefault() != s.globalByDefault() || namespacesChanged {
+	if f.namespaced || f.old.Mesh != s.Mesh || namespacesChanged {
 		for name := range s.Imports.Keys() {
 			due[name] = true
 		}

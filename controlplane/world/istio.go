@@ -2,6 +2,8 @@ package world
 
 import (
 	"bytes"
+	"maps"
+	"slices"
 
 	"isthmus.dev/isthmus/controlplane/internal/istiopeers"
 	"isthmus.dev/isthmus/mesh"
@@ -15,14 +17,18 @@ func (f *folding) joinIstio() {
 		return
 	}
 	next := *s.Identity
-	next.IstioDomain, next.IstioPEM = "", nil
+	next.IstioDomain, next.IstioPEM, next.IstioGateways = "", nil, nil
 	if s.Mesh != nil && s.Mesh.Istio != nil {
 		if anchors, err := istiopeers.Anchors(s.Mesh.Istio, &next); err == nil {
-			next.IstioDomain, next.IstioPEM = mesh.TrustDomain(s.Mesh.Istio.Domain), anchors
+			next.IstioDomain, next.IstioPEM, next.IstioGateways = mesh.TrustDomain(s.Mesh.Istio.Domain), anchors, s.Mesh.IstioGateways
 		}
 	}
-	if next.IstioDomain != s.Identity.IstioDomain || !bytes.Equal(next.IstioPEM, s.Identity.IstioPEM) {
+	if next.IstioDomain != s.Identity.IstioDomain || !bytes.Equal(next.IstioPEM, s.Identity.IstioPEM) ||
+		!maps.EqualFunc(next.IstioGateways, s.Identity.IstioGateways, slices.Equal) {
 		s.Identity, f.trust = &next, true
+	}
+	if f.old.hasIstioGateway() != s.hasIstioGateway() {
+		f.touchBare()
 	}
 }
 
@@ -32,4 +38,25 @@ func (s *state) istioDomain() mesh.TrustDomain {
 		return ""
 	}
 	return s.Identity.IstioDomain
+}
+
+func (s *state) hasIstioGateway() bool {
+	return s.Identity != nil && s.Identity.IstioGateways[string(s.Identity.Self)] != nil
+}
+
+// bridged decides [mesh.Backends.Bridged]. Istio's gateway cannot select one pod, which the clients of a headless Service need.
+func (s *state) bridged(service *mesh.Service, b *mesh.Backends) map[mesh.WorkloadName]bool {
+	if !b.Bare || service.Export == nil || service.Headless || !s.hasIstioGateway() {
+		return nil
+	}
+	out := map[mesh.WorkloadName]bool{}
+	for _, w := range b.Instances {
+		if istiopeers.Is(w) {
+			out[w.Name] = true
+		}
+	}
+	if len(out) == 0 {
+		return nil
+	}
+	return out
 }

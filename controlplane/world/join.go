@@ -209,6 +209,7 @@ func (f *folding) behind(service *mesh.Service, old *mesh.Backends) (b *mesh.Bac
 	b.Accounts = slices.Sorted(maps.Keys(accounts))
 	b.Foreign = s.foreignEndpoints(service, b.Instances)
 	b.Edge = b.Bare && service.Export != nil && len(s.Edges) > 0
+	b.Bridged = s.bridged(service, b)
 	if service.Headless && service.Export != nil {
 		b.Pods, b.OmittedPods = s.podRecords(service, b)
 	}
@@ -257,7 +258,8 @@ func SubsetKeys(s *Snapshot, name mesh.ServiceName) []string {
 
 func sameBackends(a, b *mesh.Backends) bool {
 	return slices.Equal(a.Instances, b.Instances) && slices.Equal(a.Accounts, b.Accounts) && a.Bare == b.Bare && a.Served == b.Served && reflect.DeepEqual(a.Slots, b.Slots) &&
-		a.Edge == b.Edge && a.OmittedPods == b.OmittedPods && reflect.DeepEqual(a.Pods, b.Pods) && maps.Equal(a.Foreign, b.Foreign)
+		a.Edge == b.Edge && a.OmittedPods == b.OmittedPods && reflect.DeepEqual(a.Pods, b.Pods) && maps.Equal(a.Foreign, b.Foreign) &&
+		maps.Equal(a.Bridged, b.Bridged)
 }
 
 // joinServing finds the services of the workloads that changed. Those that stand behind the same share what says so.

@@ -64,10 +64,14 @@ func (f *folding) joinEdges() {
 		}
 		s.Edges = slices.SortedFunc(slices.Values(edges), func(a, b *mesh.Workload) int { return a.Name.Compare(b.Name) })
 	}
-	if (len(s.Edges) > 0) == (len(f.old.Edges) > 0) {
-		return
+	if (len(s.Edges) > 0) != (len(f.old.Edges) > 0) {
+		f.touchBare()
 	}
-	for name, b := range s.Backends.All() {
+}
+
+// touchBare marks the services that have pods without our sidecar.
+func (f *folding) touchBare() {
+	for name, b := range f.state.Backends.All() {
 		if b.Bare {
 			f.touched[name] = true
 		}

@@ -3,9 +3,11 @@ package catalog
 import (
 	"cmp"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 
+	"isthmus.dev/isthmus/internal/istiotrust"
 	"isthmus.dev/isthmus/mesh"
 	"isthmus.dev/isthmus/rule"
 )
@@ -78,11 +80,11 @@ func announced(service *mesh.Service, backends *mesh.Backends, known *Known) *me
 	if backends != nil {
 		e.Pods = backends.Pods
 		// A Service can list pods of other namespaces. Importers would reject it with their identities.
-		e.Identities = slices.DeleteFunc(slices.Clone(backends.Accounts), func(account string) bool {
+		e.Identities = slices.DeleteFunc(accountsOf(backends), func(account string) bool {
 			return !strings.HasPrefix(account, e.Name.Namespace+"/")
 		})
 		for _, k := range backends.Slots {
-			e.Slots = append(e.Slots, k.Slot)
+			e.Slots = append(e.Slots, announcedSlot(k, backends))
 			e.Served = e.Served || k.Slot.Healthy > 0
 		}
 	}
@@ -97,6 +99,32 @@ func announced(service *mesh.Service, backends *mesh.Backends, known *Known) *me
 		}
 	}
 	return e
+}
+
+// accountsOf returns the accounts that importers verify, sorted: those of our sidecars, and of Istio's behind its gateway.
+func accountsOf(b *mesh.Backends) []string {
+	out := slices.Clone(b.Accounts)
+	if len(b.Bridged) == 0 {
+		return out
+	}
+	for _, w := range b.Instances {
+		if b.Bridged[w.Name] {
+			out = append(out, w.Name.Namespace+"/"+w.ServiceAccount)
+		}
+	}
+	slices.Sort(out)
+	return slices.Compact(out)
+}
+
+// announcedSlot labels a slot whose pods are all behind Istio's gateway.
+func announcedSlot(k mesh.SlotPods, b *mesh.Backends) mesh.Slot {
+	if len(b.Bridged) == 0 || slices.ContainsFunc(k.Pods, func(pod mesh.WorkloadName) bool { return !b.Bridged[pod] }) {
+		return k.Slot
+	}
+	labels := map[string]string{}
+	maps.Copy(labels, k.Slot.Labels)
+	labels[istiotrust.SlotLabel], k.Slot.Labels = istiotrust.Mutual, labels
+	return k.Slot
 }
 
 // rulesOf are the rules that travel with a service, by name: a producer speaks for its own namespace only. The importer

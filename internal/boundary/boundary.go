@@ -32,4 +32,11 @@ type Mesh struct {
 	All *Boundary
 	// ClusterLocal is Istio's serviceSettings, by host name or wildcard.
 	ClusterLocal map[string]bool
+	// Clusters is the setting meshClusters. Unless it is empty, global names reach no other member.
+	Clusters []string `json:",omitempty"`
+}
+
+// ServesGlobalNames reports whether another member may get the traffic of global names. m may be nil.
+func (m *Mesh) ServesGlobalNames(member string) bool {
+	return m == nil || len(m.Clusters) == 0 || slices.Contains(m.Clusters, member)
 }

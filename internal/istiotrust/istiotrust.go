@@ -23,6 +23,9 @@ const GatewayClass, GatewayController = "istio", "istio.io/gateway-controller"
 // ClientSuffix follows the service account in the workload name of Istio's clients, of which only the certificate is known.
 const ClientSuffix = ".istio"
 
+// An edge slot whose SlotLabel is Mutual has pods with Istio's sidecar. Only Istio's east-west gateway leads to them.
+const SlotLabel = "isthmus.dev/proxy"
+
 // MaxRoots leaves room for a rotation of Istio's root CA.
 const MaxRoots = 4
 

@@ -17,6 +17,9 @@ type Mistake struct {
 // Check returns what is wrong with a label or annotation on a kind. It returns nil for a correct key, and for another project's.
 func Check(kind, key string, label bool) *Mistake {
 	s, ours := meant(kind, key, label)
+	if s == Export && kind == "ServiceExport" { // there it can only be a slip for the restriction
+		s = ExportTo
+	}
 	switch {
 	case s == nil && ours:
 		return &Mistake{Problem: "is unknown and has no effect", Fix: "remove it, or use a key from docs/reference/ports.md"}
@@ -38,6 +41,16 @@ func Check(kind, key string, label bool) *Mistake {
 		return &Mistake{s, "has no effect on a " + kind, "set " + s.Key + " as a label on a " + either(s.LabelOn)}
 	}
 	return &Mistake{s, "has no effect on a " + kind, "set " + s.Key + " as an annotation on a " + either(s.On)}
+}
+
+// CheckWithoutExport returns the mistake in an annotation of a Namespace that lacks [Export], or nil.
+func CheckWithoutExport(key string) *Mistake {
+	for _, s := range []*Setting{ExportTo, RequireSidecar} {
+		if key == s.Key {
+			return &Mistake{s, "has no effect on a Namespace without " + Export.Key, "set " + key + " as an annotation on a ServiceExport"}
+		}
+	}
+	return nil
 }
 
 // HasOurPrefix reports whether a key starts with our domain, or a misspelling of it. Any other key may be the user's own.

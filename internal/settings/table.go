@@ -23,16 +23,18 @@ func Field(name string) *Setting {
 
 var (
 	onExport = []string{"ServiceExport"}
-	onMesh   = []string{"MeshSettings"}
-	onPolicy = []string{"DestinationRule", "MeshSettings"}
-	onPod    = []string{"Pod"}
+	// A Namespace passes these on to the ServiceExports that [Export] writes.
+	onExports = []string{"ServiceExport", "Namespace"}
+	onMesh    = []string{"MeshSettings"}
+	onPolicy  = []string{"DestinationRule", "MeshSettings"}
+	onPod     = []string{"Pod"}
 )
 
 // The settings that users write. Where a misspelt key is equally near to two, the earlier one is suggested.
 var (
-	ExportTo = row(Setting{Key: "isthmus.dev/export-to", On: onExport, Type: List, Restricts: true, Default: "every member",
-		Doc: "The clusters that may call the service."})
-	RequireSidecar = row(Setting{Key: "isthmus.dev/require-sidecar", On: onExport, Type: Bool, Restricts: true,
+	ExportTo = row(Setting{Key: "isthmus.dev/export-to", On: onExports, Type: List, Restricts: true, Default: "every member",
+		Doc: "The clusters that may call the service. On a Namespace, it applies only to the exports that `isthmus.dev/export` writes."})
+	RequireSidecar = row(Setting{Key: "isthmus.dev/require-sidecar", On: onExports, Type: Bool, Restricts: true,
 		Exact: true, Lenient: true, Fallback: "true", Default: "follows the mTLS mode and `trustEdge`",
 		Doc: "`true` denies the edge proxies of all clusters, so clients in other clusters need a sidecar. " +
 			"`false` accepts them even under STRICT."})
@@ -52,6 +54,12 @@ var (
 	TrustIstio = row(Setting{Field: "trustIstio", Type: ListMap, Default: "none",
 		Doc: "Maps the trust domain of an Istio mesh in this cluster to its root certificates, in PEM. " +
 			"The sidecars of both meshes then [use mTLS with each other](../from-istio.md#trust-istio)."})
+	IstioGateways = row(Setting{Field: "istioGateways", Type: ListMap, Default: "none",
+		Doc: "Maps clusters, including this one, to the `HOST:PORT` addresses of Istio's east-west gateway there. " +
+			"With `trustIstio`, clients then [reach exported pods with Istio's sidecar](namespaces.md#istios-pods-in-other-clusters)."})
+	MeshClusters = row(Setting{Field: "meshClusters", Type: List, Restricts: true, Default: "none",
+		Doc: "The members that [form one mesh](namespaces.md#one-mesh-of-several-clusters) with this cluster. " +
+			"Policies treat their workloads as local, and global names reach no other member."})
 	RequireGuards = row(Setting{Field: "requireGuards", Type: Bool,
 		Default: "true, except in [upgraded clusters](../security.md#defaults-of-upgraded-clusters)",
 		Doc:     "`true` denies the pods that an [unenforced guard](../security.md#unenforced-guards) selects."})
@@ -68,6 +76,9 @@ var (
 	AcceptRoutes = row(Setting{Key: "isthmus.dev/accept-routes-from", On: onExport, Type: List, Lenient: true, Default: "none",
 		Doc: "If one of these clusters owns the service, this cluster follows its " +
 			"[exported routes](../tasks/traffic.md#shift-traffic-between-clusters) although it has endpoints of its own."})
+	Export = row(Setting{Key: "isthmus.dev/export", On: []string{"Namespace", "Service"}, Type: Bool, Lenient: true, Fallback: "false",
+		Default: "false",
+		Doc:     "On Kubernetes, `true` on a Namespace [exports its Services](namespaces.md#export-a-namespace), except those with `false`."})
 	Global = row(Setting{Key: "isthmus.dev/global", Field: "global", On: []string{"Service", "Namespace", "MeshSettings"},
 		CopiedTo: []string{"VirtualService", "HTTPRoute"}, // by Flagger
 		Type:     Bool, Lenient: true, Default: "false",
@@ -143,6 +154,7 @@ var _ = []*Setting{
 	internal("isthmus.dev/enrollment", "The UID of that machine's enrollment.", "WorkloadEntry"),
 	internal("isthmus.dev/adopted", "Marks a registered entry that a user wrote.", "WorkloadEntry"),
 	internal("isthmus.dev/import", "The imported service that the object was written for.", "ServiceImport", "Service", "EndpointSlice"),
+	internal("isthmus.dev/written", "What `isthmus.dev/export` has set. An export that differs belongs to its user.", "ServiceExport"),
 	internal("isthmus.dev/moving-endpoints", "Set briefly while an import's endpoints move between slices.", "EndpointSlice"),
 	internal("isthmus.dev/serves-proxies", "Selects the pods of the Services `isthmus-controlplane` and `isthmus-machines`.", "Pod"),
 	internal("isthmus.dev/injection-skipped", "Why the webhook added no sidecar to a selected pod.", "Pod"),

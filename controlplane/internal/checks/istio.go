@@ -2,6 +2,7 @@ package checks
 
 import (
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 	"time"
@@ -9,6 +10,7 @@ import (
 	"isthmus.dev/isthmus/controlplane/internal/istiopeers"
 	"isthmus.dev/isthmus/controlplane/world"
 	"isthmus.dev/isthmus/internal/health"
+	"isthmus.dev/isthmus/internal/several"
 	"isthmus.dev/isthmus/mesh"
 )
 
@@ -61,6 +63,46 @@ func MemberAliases(s *world.Snapshot) []health.Check {
 	return []health.Check{{
 		ID: "member-aliases", Status: health.Warn,
 		Message: "trustDomainAliases names other members, so policies admit their workloads as this cluster's: " + strings.Join(domains, ", "),
-		Hint:    "remove these aliases from MeshSettings, and name the members' principals in the policies that should admit them",
+		Hint:    "remove these aliases from MeshSettings, and list the members in meshClusters or their principals in the policies",
+	}}
+}
+
+// IstioGateways reports the members whose pods with Istio's sidecar this cluster's clients cannot reach.
+func IstioGateways(s *world.Snapshot) []health.Check {
+	missing := map[string]bool{}
+	for _, i := range s.Imports.All() {
+		for _, e := range i.Exporters {
+			if e.Remote != nil && s.Identity.IstioGateways[string(e.Cluster)] == nil && slices.ContainsFunc(e.Remote.Slots, istiopeers.Bridged) {
+				missing[string(e.Cluster)] = true
+			}
+		}
+	}
+	if len(missing) == 0 {
+		return nil
+	}
+	return []health.Check{{
+		ID: "istio-gateways", Status: health.Warn,
+		Message: "clients here cannot reach the exported pods with Istio's sidecar in " + several.Of(slices.Sorted(maps.Keys(missing)), 5),
+		Hint:    "set trustIstio and istioGateways in MeshSettings as in those clusters, until their pods have moved",
+	}}
+}
+
+// MeshClusters warns of names in meshClusters and istioGateways that no member has. A cluster that joins under one would get its rights.
+func MeshClusters(s *world.Snapshot) []health.Check {
+	if s.Mesh == nil || s.Trust == nil {
+		return nil
+	}
+	names := slices.AppendSeq(slices.Clone(s.Mesh.Clusters()), maps.Keys(s.Mesh.IstioGateways))
+	slices.Sort(names)
+	names = slices.DeleteFunc(slices.Compact(names), func(name string) bool {
+		_, member := s.Trust.Member(mesh.ClusterName(name))
+		return member
+	})
+	if len(names) == 0 {
+		return nil
+	}
+	return []health.Check{{
+		ID: "mesh-clusters", Status: health.Warn, Message: "MeshSettings names clusters that are not members: " + several.Of(names, 5),
+		Hint: "join them, or correct meshClusters and istioGateways with the names from isthmus cluster list",
 	}}
 }

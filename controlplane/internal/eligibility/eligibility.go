@@ -5,6 +5,7 @@ package eligibility
 import (
 	"slices"
 
+	"isthmus.dev/isthmus/controlplane/internal/istiopeers"
 	"isthmus.dev/isthmus/internal/admission"
 	"isthmus.dev/isthmus/internal/boundary"
 	"isthmus.dev/isthmus/mesh"
@@ -23,6 +24,8 @@ type Exporter struct {
 	Port uint32
 	// Meshed is set if a DestinationRule demands mTLS up to the pod. It reports whether a local pod has that.
 	Meshed func(*mesh.Workload) bool
+	// HasBridge is set if the client can use Istio's east-west gateway in that cluster.
+	HasBridge bool
 }
 
 // Subset reports whether a destination selects an endpoint. The nil Subset selects all.
@@ -125,7 +128,7 @@ func Ready(e Exporter, subset Subset) (n int) {
 	}
 	for i := 0; e.Remote != nil && i < len(e.Remote.Slots) && n < Several; i++ {
 		slot := &e.Remote.Slots[i]
-		count(slot.Healthy > 0 && !slices.Contains(slot.Down, e.Port) && (e.Meshed == nil || !slot.Edge), slot.Zone, slot.Labels)
+		count(slot.Healthy > 0 && !slices.Contains(slot.Down, e.Port) && Reaches(*slot, e.HasBridge, e.Meshed != nil), slot.Zone, slot.Labels)
 	}
 	if e.Local == nil || e.Backends == nil {
 		return n
@@ -137,6 +140,14 @@ func Ready(e Exporter, subset Subset) (n int) {
 		count(target != 0 && w.Serves(target) && w.Address.IsValid() && (e.Meshed == nil || e.Meshed(w)), w.Zone, w.Labels)
 	}
 	return n
+}
+
+// Reaches reports whether a client has a path to a slot. onlyMeshed demands mTLS up to the pod.
+func Reaches(slot mesh.Slot, hasBridge, onlyMeshed bool) bool {
+	if istiopeers.Bridged(slot) {
+		return hasBridge
+	}
+	return !onlyMeshed || !slot.Edge
 }
 
 // SpansZones reports whether a cluster has ready pods in several zones. b may be nil.

@@ -24,6 +24,15 @@ func Is(w *mesh.Workload) bool {
 	return w.Bare && w.Labels[istiotrust.Label] == istiotrust.Mutual && w.ServiceAccount != ""
 }
 
+// Bridged reports whether a slot of another cluster has pods with Istio's sidecar, behind Istio's east-west gateway.
+func Bridged(s mesh.Slot) bool { return s.Edge && s.Labels[istiotrust.SlotLabel] == istiotrust.Mutual }
+
+// Plaintext reports whether the exporter's edge proxy terminates mTLS for a slot.
+func Plaintext(s mesh.Slot) bool { return s.Edge && !Bridged(s) }
+
+// BridgeSuffix follows a cluster's name in the resources for Istio's gateway there. No cluster's name has an underscore.
+const BridgeSuffix = "_" + Key
+
 // Accounts returns the service accounts of the instances that have Istio's sidecar, as NAMESPACE/NAME, sorted. b may be nil.
 func Accounts(b *mesh.Backends) (accounts []string) {
 	if b == nil || !b.Bare {

@@ -118,7 +118,15 @@ func targetsIn(s *world.Snapshot, name mesh.ServiceName) map[string]translate.Ed
 		return nil
 	}
 	host, out := name.ClusterSetHost(), map[string]translate.EdgeTarget{}
+	// The edge proxy's plaintext would hide the client's identity from the policies of Istio's sidecar.
+	unbridged := func(pods []*mesh.Workload) []*mesh.Workload {
+		if len(backends.Bridged) == 0 {
+			return pods
+		}
+		return slices.DeleteFunc(slices.Clone(pods), func(w *mesh.Workload) bool { return backends.Bridged[w.Name] })
+	}
 	add := func(pods []*mesh.Workload, sni func(port uint32) string) {
+		pods = unbridged(pods)
 		for _, p := range service.Ports {
 			target := translate.EdgeTarget{SNI: sni(p.Number), Port: p, Pods: pods}
 			out[target.SNI] = target
@@ -139,7 +147,7 @@ func targetsIn(s *world.Snapshot, name mesh.ServiceName) map[string]translate.Ed
 		add([]*mesh.Workload{by[pod]}, func(port uint32) string { return mesh.SlotSNI(index, port, "", host) })
 	}
 	if placed := s.Placements.At(name); placed != nil {
-		callable := backends.Callable()
+		callable := unbridged(backends.Callable())
 		for _, slot := range placed.Slots {
 			for _, p := range service.Ports {
 				addStandIns(out, slot, p, host, callable)

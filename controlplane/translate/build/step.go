@@ -418,7 +418,8 @@ func sameShape(a, b *translate.Host) bool {
 // sameShape, because endpoint changes must not wait among the other changes.
 func sameRetries(a, b *translate.Host) bool {
 	ready := func(e *translate.Exporter, port uint32) int {
-		return eligibility.Ready(eligibility.Exporter{Exporter: &e.Exporter, Backends: e.Backends, Port: port}, nil)
+		of := eligibility.Exporter{Exporter: &e.Exporter, Backends: e.Backends, Port: port, HasBridge: a.HasBridge(e.Cluster)}
+		return eligibility.Ready(of, nil)
 	}
 	return len(a.Exporters) < 2 || slices.EqualFunc(a.Exporters, b.Exporters, func(x, y translate.Exporter) bool {
 		return x.Withdrawn == y.Withdrawn && eligibility.SpansZones(x.Backends) == eligibility.SpansZones(y.Backends) &&

@@ -7,7 +7,7 @@ import (
 	"isthmus.dev/isthmus/mesh"
 )
 
-// sameSelf reports whether two versions of the federation agree on this cluster's name, region and grants, and on Istio's trust domain.
+// sameSelf reports whether two versions of the federation agree on this cluster's name, region and grants, and on Istio's mesh.
 func sameSelf(a, b *mesh.Trust) bool {
 	if a == nil || b == nil || a == b {
 		return a == b
@@ -15,6 +15,7 @@ func sameSelf(a, b *mesh.Trust) bool {
 	x, inA := a.Member(a.Self)
 	y, inB := b.Member(b.Self)
 	return a.Federation == b.Federation && a.Self == b.Self && a.IstioDomain == b.IstioDomain && inA == inB &&
+		reflect.DeepEqual(a.IstioGateways, b.IstioGateways) &&
 		(!inA || x.Region == y.Region && slices.Equal(x.Namespaces, y.Namespaces))
 }
 

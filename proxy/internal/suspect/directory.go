@@ -116,6 +116,9 @@ func (d *directory) search(p peer) (t *target) {
 			d.describe(t, r.Name, e)
 		}
 	}
+	if t != nil && t.serverName == "" && len(t.addresses) == 0 {
+		return nil // only Envoy resolves the name of Istio's gateway, so no probe could end a suspicion
+	}
 	return t
 }
 

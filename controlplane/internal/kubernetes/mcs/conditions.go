@@ -83,7 +83,7 @@ func exportReady(s *world.Snapshot, name mesh.ServiceName, failure string) metav
 	switch self, member := s.Trust.Member(s.Trust.Self); {
 	case !member || !self.Grants(name.Namespace):
 		failure = fmt.Sprintf("cluster %s is not granted namespace %s; run on the authority cluster: isthmus cluster grant %[1]s %[2]s", s.Trust.Self, name.Namespace)
-	case b.Bare && !b.Edge:
+	case !b.Edge && slices.ContainsFunc(b.Instances, func(w *mesh.Workload) bool { return w.Bare && !b.Bridged[w.Name] }):
 		failure = cmp.Or(failure, "no edge proxy is ready, so other clusters cannot reach the pods without a sidecar; check the Deployment isthmus-edge, or inject sidecars")
 	case len(b.Foreign) > 0:
 		failure = cmp.Or(failure, "endpoints at the address of a Service or of another namespace's workload are omitted; "+
