@@ -8,6 +8,10 @@ rules:
 - apiGroups: [multicluster.x-k8s.io]
   resources: [serviceimports]
   verbs: [create, update, delete]
+# The exports of the namespaces with the annotation isthmus.dev/export.
+- apiGroups: [multicluster.x-k8s.io]
+  resources: [serviceexports]
+  verbs: [create, update, delete]
 # The admission plugin OwnerReferencesPermissionEnforcement requires finalizers for the objects that a ServiceImport owns.
 - apiGroups: [multicluster.x-k8s.io]
   resources: [serviceimports/status, serviceimports/finalizers]

@@ -2,7 +2,7 @@
 // EndpointSlices, and the conditions of ServiceExports.
 //
 // objects.go, slices.go and conditions.go compute them from a snapshot, sync.go writes the differences, and ports.go allocates
-// the edge proxy's ports. shares.go limits what one member's exports use.
+// the edge proxy's ports. shares.go limits what one member's exports use. namespaces.go writes the exports of whole namespaces.
 // docs/design/multicluster.md gives the reasons.
 package mcs
 
@@ -66,6 +66,8 @@ type Controller struct {
 	imports  *resource[mcsv1.ServiceImport, *mcsv1.ServiceImport]
 	exports  *resource[mcsv1.ServiceExport, *mcsv1.ServiceExport]
 
+	byNamespace *namespaceExports
+
 	// omitted has the messages of Config.Omitted by the findings' objects.
 	omitted atomic.Pointer[map[string]string]
 	ips     clusterIPs
@@ -103,6 +105,7 @@ func (c *Controller) Run(ctx context.Context) error {
 		c.queue.Run(ctx, nil) // ctx has ended, so this only releases the queue
 		return nil
 	}
+	running.Go(func() { c.byNamespace.watchServices(ctx) })
 	c.restoreClusterIPs()
 	c.queue.Run(ctx, func() { c.follow(ctx) })
 	return nil
@@ -141,8 +144,14 @@ func (c *Controller) watch(imports, exports schema.GroupVersion) []cache.SharedI
 	c.services = newResource[corev1.Service](c.Client, corev1.SchemeGroupVersion, "Service", mesh.LabelImport, labelled)
 	c.slices = newResource[discoveryv1.EndpointSlice](c.Client, discoveryv1.SchemeGroupVersion, "EndpointSlice", mesh.LabelImport, labelled)
 	c.imports = newResource[mcsv1.ServiceImport](c.Client, imports, mcsv1.ServiceImportKindName, "", named)
-	c.exports = newResource[mcsv1.ServiceExport](c.Client, exports, mcsv1.ServiceExportKindName, "", named)
-	return []cache.SharedIndexInformer{c.services.informer, c.slices.informer, c.imports.informer, c.exports.informer}
+	c.exports = newResource[mcsv1.ServiceExport](c.Client, exports, mcsv1.ServiceExportKindName, "", func(o metav1.Object) {
+		named(o)
+		c.byNamespace.changed(o)
+	})
+	c.byNamespace = c.newNamespaceExports()
+	return []cache.SharedIndexInformer{
+		c.services.informer, c.slices.informer, c.imports.informer, c.exports.informer, c.byNamespace.namespaces.informer,
+	}
 }
 
 // keyOf returns the key that stands for all objects of a name.
@@ -153,6 +162,9 @@ func keyOf(name mesh.ServiceName) reconcile.Key {
 // attempt syncs one name, and records why its import does not work.
 func (c *Controller) attempt(ctx context.Context, key reconcile.Key) error {
 	name := mesh.ServiceName{Namespace: key.Namespace, Name: key.Name}
+	if key.Kind == mcsv1.ServiceExportKindName {
+		return c.byNamespace.sync(ctx, name)
+	}
 	problem, err := c.sync(ctx, name)
 	switch {
 	case transient(err):

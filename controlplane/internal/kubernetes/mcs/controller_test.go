@@ -47,6 +47,7 @@ func newLeaderLab(t *testing.T) *leaderLab {
 	mcs := schema.GroupVersion{Group: mcsv1.GroupName, Version: "v1beta1"}
 	l := &leaderLab{t: t, stop: func() {}, api: fake.NewSimpleDynamicClientWithCustomListKinds(runtime.NewScheme(), map[schema.GroupVersionResource]string{
 		{Version: "v1", Resource: "services"}:                                  "ServiceList",
+		{Version: "v1", Resource: "namespaces"}:                                "NamespaceList",
 		{Group: "discovery.k8s.io", Version: "v1", Resource: "endpointslices"}: "EndpointSliceList", serviceCIDRs: "ServiceCIDRList",
 		mcs.WithResource("serviceimports"): "ServiceImportList", mcs.WithResource("serviceexports"): "ServiceExportList",
 	})}
