@@ -36,3 +36,17 @@ func TestTrustIstioRejectsWhatIsNoRoot(t *testing.T) {
 		}
 	}
 }
+
+func TestIstioGatewaysNeedHostAndPort(t *testing.T) {
+	for entry, valid := range map[string]bool{
+		`"west": ["192.0.2.1:15443", "[2001:db8::1]:443", "lb.example.com:15443"]`: true,
+
+		`"west": []`: false, `"West!": ["192.0.2.1:1"]`: false, `"west": ["192.0.2.1"]`: false, `"west": ["lb.example.com:0"]`: false,
+		`"west": ["127.0.0.1:1"]`: false, `"west": ["192.0.2.300:1"]`: false, `"west": ["tls://lb.example.com:1"]`: false,
+	} {
+		_, findings := storedSettings("", fmt.Sprintf(`"trustIstio": {"cluster.local": [%q]}, "istioGateways": {%s}`, istioRoot, entry))
+		if HasError(findings) == valid {
+			t.Errorf("%s: got %s, want it valid: %t", entry, render(findings), valid)
+		}
+	}
+}

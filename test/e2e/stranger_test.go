@@ -105,6 +105,8 @@ func play(role string, args []string) error {
 		return playFailover(role, args)
 	case "websocket":
 		return playWebSocket(args[0], args[1:])
+	case "istio-cluster":
+		return playIstioCluster(args)
 	case "istio-server":
 		return playIstioServer(args)
 	case "evicted":

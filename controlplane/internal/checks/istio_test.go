@@ -53,3 +53,17 @@ func TestMemberAliasesNamesOnlyOtherMembers(t *testing.T) {
 		}
 	}
 }
+
+func TestBridgeSettingsAreChecked(t *testing.T) {
+	slot := mesh.Slot{Edge: true, Labels: map[string]string{istiotrust.SlotLabel: istiotrust.Mutual}}
+	imported := &mesh.Import{Exporters: []mesh.Exporter{{Cluster: "west", Remote: &mesh.ExportedService{Slots: []mesh.Slot{slot}}}}}
+	for cluster, want := range map[string]int{"west": 0, "wets": 1} {
+		gateways := map[string][]string{cluster: {"192.0.2.1:15443"}}
+		trust := &mesh.Trust{Self: "east", Members: []mesh.Member{{Name: "east"}, {Name: "west"}}, IstioGateways: gateways}
+		s := &world.Snapshot{Trust: trust, Identity: trust, Mesh: &rule.Mesh{IstioGateways: gateways}}
+		s.Imports = s.Imports.With(map[mesh.ServiceName]*mesh.Import{{Namespace: "shop", Name: "web"}: imported})
+		if missing, unknown := IstioGateways(s), MeshClusters(s); len(missing) != want || len(unknown) != want {
+			t.Errorf("%s: got %+v and %+v, want %d of each", cluster, missing, unknown, want)
+		}
+	}
+}

@@ -604,6 +604,19 @@ spec:
                     nullable: true
                     x-kubernetes-preserve-unknown-fields: true
                     type: string
+              istioGateways:
+                description: "Maps clusters, including this one, to the `HOST:PORT` addresses of Istio's east-west gateway there. With `trustIstio`, clients then reach exported pods with Istio's sidecar. Default: none."
+                nullable: true
+                x-kubernetes-preserve-unknown-fields: true
+                type: object
+                additionalProperties:
+                  nullable: true
+                  x-kubernetes-preserve-unknown-fields: true
+                  type: array
+                  items:
+                    nullable: true
+                    x-kubernetes-preserve-unknown-fields: true
+                    type: string
               lean:
                 description: "`true` makes proxies lean: `enableTracing` and `envoyCodeStats` then default to `false`. Default: false."
                 nullable: true
@@ -679,6 +692,15 @@ spec:
                       type: string
               luaNamespaces:
                 description: "The namespaces whose EnvoyFilters may have Lua, which can read the keys of the proxies that run it. Default: none."
+                nullable: true
+                x-kubernetes-preserve-unknown-fields: true
+                type: array
+                items:
+                  nullable: true
+                  x-kubernetes-preserve-unknown-fields: true
+                  type: string
+              meshClusters:
+                description: "The members that form one mesh with this cluster. Policies treat their workloads as local, and global names reach no other member. Default: none."
                 nullable: true
                 x-kubernetes-preserve-unknown-fields: true
                 type: array

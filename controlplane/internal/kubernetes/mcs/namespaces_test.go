@@ -1,0 +1,79 @@
+package mcs
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+	"testing/synctest"
+
+	apierrors "k8s.io/apimachinery/pkg/api/errors"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
+	"k8s.io/apimachinery/pkg/runtime/schema"
+	mcsv1 "sigs.k8s.io/mcs-api/pkg/apis/v1beta1"
+
+	"isthmus.dev/isthmus/internal/settings"
+	"isthmus.dev/isthmus/mesh"
+)
+
+// put creates or replaces a core object. annotations and spec are members of JSON objects.
+func (l *leaderLab) put(kind, namespace, name, annotations, spec string) {
+	u := &unstructured.Unstructured{}
+	l.must(u.UnmarshalJSON(fmt.Appendf(nil, `{"apiVersion": "v1", "kind": %q, "metadata": {"namespace": %q, "name": %q, "annotations": {%s}},
+		"spec": {%s}}`, kind, namespace, name, annotations, spec)))
+	api := l.api.Resource(schema.GroupVersionResource{Version: "v1", Resource: strings.ToLower(kind) + "s"}).Namespace(namespace)
+	_, err := api.Update(l.t.Context(), u, metav1.UpdateOptions{})
+	if apierrors.IsNotFound(err) {
+		_, err = api.Create(l.t.Context(), u, metav1.CreateOptions{})
+	}
+	l.must(err)
+}
+
+func TestNamespaceExportsItsServices(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		l := newLeaderLab(t)
+		expect := func(stage, want string) {
+			l.send()
+			var got []string
+			for _, name := range l.exports.names() {
+				got = append(got, name.Name+"="+l.exports.get(name).Annotations[settings.ExportTo.Key])
+			}
+			if slices.Sort(got); strings.Join(got, " ") != want {
+				t.Errorf("%s: exports %v, want %s", stage, got, want)
+			}
+		}
+		const port, on = `"ports": [{"port": 80}]`, `"isthmus.dev/export": "true", `
+		l.put("Namespace", "", "shop", "", "")
+		for name, annotations := range map[string]string{
+			"web": `"isthmus.dev/export": "true"`, "own": "", "out": `"isthmus.dev/export": "false"`, "bad": `"isthmus.dev/export": "no"`,
+			"misspelt": `"isthmus.dev/exprot": "false"`, "misplaced": `"isthmus.dev/export-to": "north"`,
+		} {
+			l.put("Service", "shop", name, annotations, port)
+		}
+		l.put("Service", "shop", "alias", "", port+`, "type": "ExternalName"`)
+		l.put("Service", "bank", "elsewhere", "", port)
+		l.lead()
+		l.create(l.exports.kind, mesh.ServiceName{Namespace: "shop", Name: "own"})
+		expect("no annotation", "own=")
+		l.put("Namespace", "", "shop", on+`"isthmus.dev/exportTo": "west"`, "")
+		expect("a misspelt restriction", "own=")
+		l.put("Namespace", "", "shop", on+`"isthmus.dev/export-to": "west"`, "")
+		expect("the annotation", "own= web=west")
+		l.put("Service", "shop", "db", "", port)
+		l.put("Service", "shop", "job", "", port)
+		expect("new Services", "db=west job=west own= web=west")
+
+		_, err := l.exports.update(t.Context(), l.exports.get(web), func(e *mcsv1.ServiceExport) { e.Annotations[settings.ExportTo.Key] = "x" })
+		l.must(err)
+		l.must(l.services.api.Namespace("shop").Delete(t.Context(), "job", metav1.DeleteOptions{}))
+		l.put("Namespace", "", "shop", on+`"isthmus.dev/export-to": "north"`, "")
+		expect("edits", "db=north own= web=x")
+		l.lead()
+		expect("a new leader", "db=north own= web=x")
+		l.stop()
+		l.put("Namespace", "", "shop", "", "")
+		l.lead()
+		expect("turned off between leaders", "own= web=x")
+	})
+}
