@@ -37,6 +37,13 @@ func (c Client) Migration(ctx context.Context, istioNamespaces []string, domain 
 	if in.Injectors, err = c.Injectors(ctx); err != nil {
 		in.Unchecked = append(in.Unchecked, "whether an injector serves every pod: "+err.Error())
 	}
+	listed := map[string]bool{}
+	for _, s := range in.Istio.MeshConfigs {
+		if !listed[s.Namespace] {
+			secrets, err := c.remoteSecrets(ctx, s.Namespace)
+			in.Objects, in.SecretsErr, listed[s.Namespace] = append(in.Objects, secrets...), cmp.Or(in.SecretsErr, err), true
+		}
+	}
 	if len(in.Istio.MeshConfigs) > 0 {
 		first := in.Istio.MeshConfigs[0]
 		name := "istio-sidecar-injector" + strings.TrimPrefix(first.Name, "istio")

@@ -39,6 +39,9 @@ const (
 	codeMonitor       = "ISM0149"
 	codeOtherMesh     = "ISM0170"
 	codeInjector      = "ISM0171"
+
+	codeSpans  = "ISM0180"
+	codeLayout = "ISM0181"
 )
 
 const (

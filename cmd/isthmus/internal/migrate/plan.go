@@ -38,6 +38,8 @@ type Input struct {
 	Injectors           injectors.State
 	// Trust is nil if no control plane responded.
 	Trust *admin.TrustStatusResponse
+	// SecretsErr says why Objects may lack Istio's remote Secrets.
+	SecretsErr error
 	// Denied names the resources that could not be listed, and Unchecked describes what else is unknown.
 	Denied, Unchecked []string
 	ClusterDomain     mesh.ClusterDomain
@@ -103,6 +105,7 @@ type Plan struct {
 type planner struct {
 	Plan
 	*Comparison
+	links
 	input      Input
 	namespaces map[string]*Namespace
 	roles      map[istioinstall.Role]int
@@ -144,8 +147,10 @@ func New(in Input) Plan {
 	compiled, _ := compile(p.spec)
 	p.rootNamespaces = append(compiled.Roots(), mesh.SystemNamespace)
 	p.index()
+	p.findLinks()
 	p.countPods()
-	p.hasIstio = !in.InCluster || p.istioPods+p.roles[istioinstall.Istiod]+len(in.Istio.MeshConfigs) > 0
+	p.hasIstio = !in.InCluster || p.istioPods+p.roles[istioinstall.Istiod]+len(in.Istio.MeshConfigs)+len(p.eastWest) > 0
+	p.checkAlone()
 	p.checkConfiguration()
 	p.groupPods()
 	p.moveWorkloads()
@@ -180,7 +185,7 @@ func (p *planner) noteUnchecked() {
 		p.Unchecked = append(p.Unchecked, "running pods, gateways and injectors, and all objects that the files lack, such as "+
 			"pod templates, NetworkPolicies, monitors and what operators create; run isthmus migrate on the cluster")
 	}
-	p.Unchecked = append(p.Unchecked, "whether this Istio also serves names from remote clusters, which a moved client cannot reach",
+	p.Unchecked = append(p.Unchecked, "whether the istiod of a cluster outside this plan watches this one",
 		"the contents of Secrets, and firewall rules other than NetworkPolicy")
 }
 

@@ -42,7 +42,7 @@ func (p *planner) helmValues() fields {
 		set(at(spec, field) != nil && at(spec, field) != "", value, at(spec, field))
 	}
 	for name, usual := range captureDefaults {
-		value := at(merged(spec, fields{"values": p.input.IstioValues}), "values.global.proxy."+name)
+		value := p.istioValue("global.proxy." + name)
 		set(value != nil && value != usual, "proxy."+name, fmt.Sprint(value))
 	}
 	set(p.hasIstio, "injection.istioLabel", false)
