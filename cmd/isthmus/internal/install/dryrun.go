@@ -59,7 +59,7 @@ func previewUpgrade(ctx context.Context, g *cli.Globals, open client.Opener, fla
 	if err != nil {
 		return err
 	}
-	if err := prepared(ctx, &g.Printer, platform, plan.manifests()); err != nil {
+	if err := prepared(ctx, g, platform, plan.manifests()); err != nil {
 		return err
 	}
 	if err := compareIstio(ctx, g, platform, plan.found).admit(&g.Printer); err != nil {

@@ -242,7 +242,7 @@ func install(ctx context.Context, g *cli.Globals, open client.Opener, apis defin
 			return err
 		}
 	}
-	if err := prepared(ctx, &g.Printer, platform, slices.Concat(apis.documents(), apis.rest(documents))); err != nil {
+	if err := prepared(ctx, g, platform, slices.Concat(apis.documents(), apis.rest(documents))); err != nil {
 		return err
 	}
 	if err := dns.check(ctx, &g.Printer, platform); err != nil {
@@ -314,7 +314,7 @@ func finish(ctx context.Context, progress *rollout, each func(object, outcome st
 const webhookSettling = 2 * time.Second
 
 // prepared fails where something stands in the way of an installation, and says what else is worth knowing.
-func prepared(ctx context.Context, p *output.Printer, platform client.Platform, documents []byte) error {
+func prepared(ctx context.Context, g *cli.Globals, platform client.Platform, documents []byte) error {
 	checks, err := platform.Prerequisites(ctx, documents)
 	if err != nil {
 		return err
@@ -322,9 +322,13 @@ func prepared(ctx context.Context, p *output.Printer, platform client.Platform, 
 	for _, c := range checks {
 		switch health.Status(c.GetStatus()) {
 		case health.Fail:
+			if c.GetId() == "injectors" && moveHasEnded(ctx, g, platform) {
+				warn(&g.Printer, c.GetMessage(), "new pods with those labels get Istio's sidecar until you remove it; see isthmus migrate")
+				continue
+			}
 			return hint.Wrap(hint.Code(fmt.Errorf("install: %s", c.GetMessage()), "checks_failed"), c.GetHint())
 		case health.Warn:
-			warn(p, c.GetMessage(), c.GetHint())
+			warn(&g.Printer, c.GetMessage(), c.GetHint())
 		}
 	}
 	return nil

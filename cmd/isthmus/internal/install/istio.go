@@ -40,6 +40,25 @@ func compareIstio(ctx context.Context, g *cli.Globals, platform client.Platform,
 	return c
 }
 
+// moveHasEnded reports whether the cluster trusts Istio, and no pod that Istio injected is left. Both injectors may then select
+// Istio's labels. Before that, they would compete for the pods of Istio's gateways.
+func moveHasEnded(ctx context.Context, g *cli.Globals, platform client.Platform) bool {
+	if c := compareIstio(ctx, g, platform, founding{}); !c.Installed || !c.TrustsIstio() {
+		return false
+	}
+	left := false
+	err := platform.List(ctx, "pods", func(_ string, object []byte) {
+		var pod struct {
+			Metadata struct{ Annotations map[string]string }
+			Status   struct{ Phase string }
+		}
+		unreadable := json.Unmarshal(object, &pod) != nil
+		finished := pod.Status.Phase == "Succeeded" || pod.Status.Phase == "Failed"
+		left = left || unreadable || !finished && strings.Contains(pod.Metadata.Annotations["sidecar.istio.io/status"], "istio-proxy")
+	})
+	return err == nil && !left
+}
+
 // createsSettings reports whether install closes the gaps itself. It never changes a MeshSettings that a user wrote.
 func (c istioComparison) createsSettings() bool {
 	return !c.Installed && c.Configuration.Settings == nil && len(c.Gaps) > 0
