@@ -2,10 +2,15 @@ package install_test
 
 import (
 	"context"
+	"crypto/ed25519"
+	"crypto/x509"
+	"encoding/pem"
 	"errors"
+	"fmt"
 	"strings"
 	"testing"
 
+	"isthmus.dev/isthmus/api/admin"
 	"isthmus.dev/isthmus/internal/istioinstall"
 )
 
@@ -67,5 +72,44 @@ func TestInstallCopiesNoMembersAlias(t *testing.T) {
 	_, errs, _ := run(t, p, "install", "--cluster", "east", "--federation", "mesh.example", "--timeout", "1s")
 	if len(p.applied) < 3 || !strings.Contains(p.applied[2], `"trustDomainAliases":["old.example"]`) {
 		t.Errorf("got %.300q: %s", p.applied, errs)
+	}
+}
+
+type platformWithPod struct {
+	platformWithIstio
+	proxy, phase string
+}
+
+func (p platformWithPod) List(_ context.Context, _ string, visit func(string, []byte)) error {
+	visit("Pod a/b", fmt.Appendf(nil, `{"metadata": {"annotations": {"sidecar.istio.io/status": %q}}, "status": {"phase": %q}}`,
+		`{"containers":["`+p.proxy+`"]}`, p.phase))
+	return nil
+}
+
+func TestInjectorsOverlapOnlyAfterAMove(t *testing.T) {
+	key, ca := ed25519.NewKeyFromSeed(make([]byte, ed25519.SeedSize)), &x509.Certificate{IsCA: true, BasicConstraintsValid: true}
+	der, err := x509.CreateCertificate(strings.NewReader(strings.Repeat("a", 64)), ca, ca, key.Public(), key)
+	if err != nil {
+		t.Fatal(err)
+	}
+	trusting := fmt.Sprintf(`{"spec": {"trustIstio": {"cluster.local": [%q]}}}`,
+		pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: der}))
+	for name, c := range map[string]struct {
+		settings, proxy, phase string
+		accepted               bool
+	}{
+		"moved":        {trusting, "isthmus-proxy", "Running", true},
+		"finished Job": {trusting, "istio-proxy", "Succeeded", true},
+		"moving":       {trusting, "istio-proxy", "Running", false},
+		"no move":      {"{}", "isthmus-proxy", "Running", false},
+	} {
+		p := platformWithIstio{
+			&platform{checks: []*admin.Check{{Id: "injectors", Status: "fail", Message: "another injector"}}},
+			istioinstall.Configuration{Installed: true, Settings: []byte(c.settings)},
+		}
+		_, errs, code := run(t, platformWithPod{p, c.proxy, c.phase}, "install")
+		if (code == 0) != c.accepted || !strings.Contains(errs, "another injector") {
+			t.Errorf("%s: exit %d: %s", name, code, errs)
+		}
 	}
 }

@@ -1,6 +1,7 @@
 // Package migrate plans a move from Istio. It converts Istio's meshConfig to MeshSettings (convert.go), finds the protections that
 // a cluster's MeshSettings lacks (compare.go), runs the injector over each workload (workloads.go), analyzes the state after the move
 // (after.go, surroundings.go), and lists the commands that lead there (steps.go, removal.go). It reads and changes nothing itself.
+// For an Istio that spans clusters (links.go), group.go combines the clusters' plans, with exports.go and groupsteps.go.
 package migrate
 
 import (
@@ -42,6 +43,7 @@ const (
 
 	codeSpans  = "ISM0180"
 	codeLayout = "ISM0181"
+	codeAcross = "ISM0182"
 )
 
 const (

@@ -1,10 +1,13 @@
 package migrate
 
 import (
+	"fmt"
 	"maps"
 	"reflect"
 	"slices"
 	"strings"
+
+	"isthmus.dev/isthmus/internal/output"
 )
 
 // at returns the value at a path of field names, separated by dots; nil if there is none.
@@ -93,3 +96,10 @@ func depth(object fields) (n int) {
 	}
 	return n
 }
+
+// texts and items convert between strings and a decoded list.
+func texts(items []any) []string {
+	return output.Map(items, func(item any) string { return fmt.Sprint(item) })
+}
+
+func items(texts []string) []any { return output.Map(texts, func(s string) any { return s }) }

@@ -7,6 +7,7 @@ import (
 
 	"isthmus.dev/isthmus/config"
 	"isthmus.dev/isthmus/internal/istioinstall"
+	"isthmus.dev/isthmus/internal/settings"
 	"isthmus.dev/isthmus/internal/several"
 	"isthmus.dev/isthmus/mesh"
 )
@@ -25,7 +26,7 @@ const (
 type links struct {
 	secrets []*object
 	// crossings are the Gateways with AUTO_PASSTHROUGH. eastWest has the pods that they select, and the controllers of those.
-	crossings, eastWest []*object
+	crossings, eastWest, eastWestServices []*object
 }
 
 func isPassthrough(server any) bool { return text(server, "tls.mode") == "AUTO_PASSTHROUGH" }
@@ -66,9 +67,14 @@ func (p *planner) findLinks() {
 			p.eastWest, aside[o.id()] = append(p.eastWest, o), true
 		}
 	}
+	for _, o := range p.byKind[config.KindService] {
+		if slices.ContainsFunc(p.eastWest, o.selectsPod) {
+			p.eastWestServices, aside[o.id()] = append(p.eastWestServices, o), true
+		}
+	}
 	isAside := func(o *object) bool { return aside[o.id()] }
 	p.objects = slices.DeleteFunc(p.objects, isAside)
-	for _, kind := range []string{"Pod", config.KindGateway} {
+	for _, kind := range []string{"Pod", config.KindService, config.KindGateway} {
 		p.byKind[kind] = slices.DeleteFunc(p.byKind[kind], isAside)
 	}
 	p.input.Pods = slices.DeleteFunc(slices.Clone(p.input.Pods), func(pod istioinstall.Pod) bool {
@@ -137,9 +143,12 @@ func (p *planner) checkAlone() {
 			signs = append(signs, "the east-west "+o.id())
 		}
 	}
+	if p.spec[settings.IstioGateways.Field] != nil {
+		signs, p.meshHasIstio = append(signs, settings.IstioGateways.Field+" in MeshSettings"), true
+	}
 	address, _ := p.istioValue("global.remotePilotAddress").(string)
 	remote := address != "" || p.istioValue("istiodRemote.enabled") == true || text(p.first().operator, "profile") == "remote" ||
-		stringsAt(p.find(config.KindNamespace, "", p.istioNamespace()), "metadata.annotations")["topology.istio.io/controlPlaneClusters"] != ""
+		annotationsOf(p.find(config.KindNamespace, "", p.istioNamespace()))["topology.istio.io/controlPlaneClusters"] != ""
 	switch err := p.input.SecretsErr; {
 	case remote && p.hasIstio && p.istiodEnv() == nil:
 		p.blockRemoteIstiod()

@@ -14,6 +14,7 @@ import (
 	"isthmus.dev/isthmus/internal/crosscert"
 	"isthmus.dev/isthmus/internal/istioinstall"
 	"isthmus.dev/isthmus/internal/istiotrust"
+	"isthmus.dev/isthmus/internal/output"
 	"isthmus.dev/isthmus/internal/settings"
 	"isthmus.dev/isthmus/internal/several"
 	"isthmus.dev/isthmus/mesh"
@@ -38,6 +39,8 @@ type Input struct {
 	Injectors           injectors.State
 	// Trust is nil if no control plane responded.
 	Trust *admin.TrustStatusResponse
+	// Granted are the namespaces from which the federation lets the cluster export.
+	Granted []string
 	// SecretsErr says why Objects may lack Istio's remote Secrets.
 	SecretsErr error
 	// Denied names the resources that could not be listed, and Unchecked describes what else is unknown.
@@ -113,6 +116,10 @@ type planner struct {
 	istioPods      int
 	hasIstio       bool
 	rootNamespaces []string
+	// group is nil in the plan of a single cluster. meshPods and meshHasIstio are istioPods and hasIstio of all its clusters.
+	group        *group
+	meshPods     int
+	meshHasIstio bool
 
 	objects   []*object
 	byKind    map[string][]*object
@@ -135,6 +142,16 @@ type planner struct {
 
 // New plans a migration. Its cost is linear in the input and in what its selectors match, apart from sorting the namespaces.
 func New(in Input) Plan {
+	p := newPlanner(in)
+	p.checkAlone()
+	p.check()
+	p.conclude()
+	otherwise := p.planSteps()
+	p.Next = nextOf(p.Steps, otherwise)
+	return p.Plan
+}
+
+func newPlanner(in Input) *planner {
 	p := &planner{
 		Comparison: Compare(in.Istio, in.Now), input: in, namespaces: map[string]*Namespace{}, roles: map[istioinstall.Role]int{},
 		byKind: map[string][]*object{}, byID: map[string]*object{}, roleOf: map[string]istioinstall.Role{},
@@ -150,7 +167,12 @@ func New(in Input) Plan {
 	p.findLinks()
 	p.countPods()
 	p.hasIstio = !in.InCluster || p.istioPods+p.roles[istioinstall.Istiod]+len(in.Istio.MeshConfigs)+len(p.eastWest) > 0
-	p.checkAlone()
+	p.meshPods, p.meshHasIstio = p.istioPods, p.hasIstio
+	return p
+}
+
+// check finds the blockers and the warnings.
+func (p *planner) check() {
 	p.checkConfiguration()
 	p.groupPods()
 	p.moveWorkloads()
@@ -166,18 +188,31 @@ func New(in Input) Plan {
 	}
 	p.assignFindings()
 	p.checkTrust()
+}
+
+// conclude completes the plan, apart from its steps.
+func (p *planner) conclude() {
 	p.decideStates()
 	spec := p.trusting()
-	if !p.hasIstio {
+	if !p.meshHasIstio {
 		spec = maps.Clone(spec)
 		delete(spec, settings.TrustIstio.Field)
+		delete(spec, settings.IstioGateways.Field)
 	}
 	p.MeshSettings, p.HelmValues = p.object(spec), p.helmValues()
-	if p.Next = p.planSteps(); len(p.Steps) > 0 {
-		p.Next = strings.TrimSuffix(p.Steps[0].Purpose+" Run: "+strings.Join(p.Steps[0].Commands, " && "), " Run: ")
-	}
 	p.IstioRoots, p.SettingsFindings = p.trustedRoots(spec), p.settingsFindings()
-	return p.Plan
+	for i, f := range p.Blockers {
+		if f.Fix == applySettings && p.group != nil {
+			p.Blockers[i].Fix = p.applyCommand()
+		}
+	}
+}
+
+func nextOf(steps []Step, otherwise string) string {
+	if len(steps) == 0 {
+		return otherwise
+	}
+	return strings.TrimSuffix(steps[0].Purpose+" Run: "+strings.Join(steps[0].Commands, " && "), " Run: ")
 }
 
 func (p *planner) noteUnchecked() {
@@ -283,12 +318,12 @@ func (p *planner) checkConfiguration() {
 
 // checkTrust finds what keeps the sidecars of the two meshes from using mTLS with each other.
 func (p *planner) checkTrust() {
-	if p.input.InCluster && p.istioPods == 0 {
+	if p.input.InCluster && (p.meshPods == 0 || !p.hasIstio) {
 		return
 	}
-	own := cmp.Or(p.in.TrustDomain, "CLUSTER.FEDERATION")
+	own := strings.Join(p.trustDomains(), ", ")
 	for _, r := range p.revisions {
-		if slices.Contains(list(r.written, aliasesKey), any(own)) {
+		if subset(p.trustDomains(), texts(list(r.written, aliasesKey))) {
 			continue
 		}
 		change := fmt.Sprintf("add %s to %s in the meshConfig of %s", own, aliasesKey, r.ID())
@@ -318,7 +353,7 @@ func (p *planner) checkTrust() {
 		f.Object, f.Message, f.Fix = settingsID, "trustIstio is not set, so the two meshes cannot use mTLS with each other", applySettings
 		p.await(stepSettings, f)
 	}
-	if p.in.Installed && p.in.TrustDomain == "" {
+	if p.in.Installed && p.in.TrustDomain == "" && p.group == nil {
 		f.Object, f.Message = "", "the cluster is in no federation, so it has no trust domain that Istio could accept"
 		f.Fix = "run isthmus cluster init or isthmus cluster join"
 		p.Blockers = append(p.Blockers, f)
@@ -337,7 +372,12 @@ func (p *planner) checkCertificate() {
 		p.Unchecked = append(p.Unchecked, "whether Istio's proxies have loaded the current Isthmus root CA from caCertificates")
 		return
 	}
-	const change = "have Istio's CA certify the Isthmus root CA: isthmus trust root certify"
+	change := "have Istio's CA certify the Isthmus root CA"
+	if len(p.activeRoot().GetChain()) > 0 && p.istioChain() == nil {
+		change = "add the Isthmus root CA to caCertificates in Istio's meshConfig"
+	} else if p.group == nil {
+		change += ": isthmus trust root certify"
+	}
 	p.IstioChanges, p.due[stepCertify] = append(p.IstioChanges, change), true
 	if p.input.Trust != nil {
 		p.await(stepCertify, mesh.Finding{
@@ -349,12 +389,28 @@ func (p *planner) checkCertificate() {
 // istioChain returns the chain of our active root CA, if it ends with a root of Istio's.
 func (p *planner) istioChain() []*admin.TrustCertificate {
 	compiled, _ := compile(p.trusting())
+	if root := p.activeRoot(); compiled.Istio != nil && client.CertifiedUnder(root, compiled.Istio.Certificates()) {
+		return root.GetChain()
+	}
+	return nil
+}
+
+// activeRoot returns nil if it is unknown.
+func (p *planner) activeRoot() *admin.TrustRoot {
 	for _, root := range p.input.Trust.GetRoots() {
-		if root.GetState() == "active" && compiled.Istio != nil && client.CertifiedUnder(root, compiled.Istio.Certificates()) {
-			return root.GetChain()
+		if root.GetState() == "active" {
+			return root
 		}
 	}
 	return nil
+}
+
+// trustDomains returns those that Istio must accept. Names that the user has yet to choose are in upper case.
+func (p *planner) trustDomains() []string {
+	if p.group == nil {
+		return []string{cmp.Or(p.in.TrustDomain, "CLUSTER.FEDERATION")}
+	}
+	return output.Map(namesOf(p.group.members), func(name string) string { return name + "." + cmp.Or(p.group.federation, "FEDERATION") })
 }
 
 func (p *planner) decideStates() {
@@ -369,7 +425,7 @@ func (p *planner) decideStates() {
 			}
 		}
 		block(n.ambient, "pods in Istio's ambient mesh cannot use mTLS with Isthmus's sidecars", "switch the namespace to Istio's sidecars first")
-		if p.TrustsIstio() && p.istioPods > 0 {
+		if p.TrustsIstio() && p.meshPods > 0 {
 			block(n.unlabelled, "Istio's proxies send plaintext to pods without the label "+istiotrust.Label+"="+istiotrust.Mutual, "restart them")
 		}
 		if len(n.Blockers) == 0 && (n.IstioPods > n.gateways || n.relabel || !p.input.InCluster) {

@@ -15,27 +15,10 @@ func (p *planner) removalSteps() {
 	if !p.hasIstio && !p.in.Installed {
 		return
 	}
-	if len(p.Steps) == 0 && p.istioPods > 0 {
-		var names []string
-		for _, pod := range p.input.Pods {
-			if hasIstioProxy(pod.Role) {
-				names = append(names, pod.Namespace+"/"+pod.Name)
-			}
-		}
-		p.step(stepWait, "Wait until Jobs and terminating pods with Istio's proxy have ended, and move any machines: "+several.Of(names, 5)+".")
+	if len(p.Steps) == 0 {
+		p.waitStep()
 	}
-	p.IstioRemovable = p.hasIstio && len(p.Steps) == 0
-	if commands := p.removalCommands(); p.hasIstio || p.due[stepRemove] {
-		purpose := "Remove istiod and its webhooks, once this is the first step."
-		if p.IstioRemovable {
-			purpose = "Istio can be removed."
-		}
-		if len(commands) == 0 {
-			purpose += " Use the tool that installed it."
-		}
-		p.step(stepRemove, purpose+" Keep its CRDs, its gateways' Deployments and Services, and the root namespace.", commands...)
-	}
-	p.takeOverStep()
+	p.replaceIstiod(true)
 	if p.hasIstio || p.TrustsIstio() {
 		var commands []string
 		// Another member may still need the certificate, and one from a CA below the root may be the company's own.
@@ -46,12 +29,46 @@ func (p *planner) removalSteps() {
 	}
 }
 
+func (p *planner) waitStep() {
+	var names []string
+	for _, pod := range p.input.Pods {
+		if hasIstioProxy(pod.Role) {
+			names = append(names, pod.Namespace+"/"+pod.Name)
+		}
+	}
+	if p.istioPods > 0 {
+		p.step(stepWait, "Wait until Jobs and terminating pods with Istio's proxy have ended, and move any machines: "+several.Of(names, 5)+".")
+	}
+}
+
+// replaceIstiod takes over Istio's labels while its injector still runs, so that one of the two serves every new pod.
+// unhindered is false if another cluster has an earlier step.
+func (p *planner) replaceIstiod(unhindered bool) {
+	overlaps := p.hasIstio && (p.TrustsIstio() || len(p.Steps) > 0) // upgrade allows it only under trustIstio
+	if overlaps {
+		p.takeOverStep()
+	}
+	p.IstioRemovable = p.hasIstio && unhindered && len(p.Steps) == 0
+	if commands := p.removalCommands(); p.hasIstio || p.due[stepRemove] {
+		purpose := "Remove istiod and its webhooks, once this is the first step."
+		if p.IstioRemovable {
+			purpose = "Istio can be removed."
+		}
+		if len(commands) == 0 {
+			purpose += " Use the tool that installed it."
+		}
+		p.step(stepRemove, purpose+" Keep its CRDs, its gateways' Deployments and Services, and the root namespace.", commands...)
+	}
+	if !overlaps {
+		p.takeOverStep()
+	}
+}
+
 func hasIstioProxy(role istioinstall.Role) bool {
 	return role == istioinstall.IstioSidecar || role == istioinstall.IstioIngress || role == istioinstall.IstioEgress
 }
 
-// takeOverStep has our injector serve Istio's labels, which upgrade rejects while Istio's injector exists. It joins the step that
-// removes Istio if it can, because a new namespace with such a label gets no sidecars in between.
+// takeOverStep has our injector serve Istio's labels. It yields to Istio's injector, and the provisioner to istiod, while they run.
 func (p *planner) takeOverStep() {
 	values := fields{}
 	set := func(path string) { values = with(values, path, true) }
@@ -63,20 +80,16 @@ func (p *planner) takeOverStep() {
 	if !adopts && slices.ContainsFunc(p.byKind[config.KindAPIGateway], p.isIstioGateway) {
 		set("gatewayAPI.adoptIstioClass")
 	}
-	const purpose = "Have Isthmus serve whatever asks for Istio from now on."
+	const purpose = "Have Isthmus serve whatever asks for Istio, once Istio is gone."
 	if !p.hasIstio {
 		p.HelmValues = merged(p.HelmValues, values)
 	}
-	upgrade, last := p.isthmus(append([]string{"upgrade"}, setFlags(values)...)...), len(p.Steps)-1
 	switch release := releaseOf(p.find("Deployment", mesh.SystemNamespace, "isthmus-controlplane")); {
 	case len(values) == 0, !p.hasIstio && !p.TrustsIstio() && !p.due[stepTakeOver]:
 	case release != "":
 		p.step(stepTakeOver, purpose+" Upgrade the Helm release "+release+" with "+strings.Join(setFlags(values), " ")+".")
-	case last >= 0 && p.Steps[last].ID == stepRemove && len(p.Steps[last].Commands) > 0:
-		p.Steps[last].Purpose += " " + purpose
-		p.Steps[last].Commands = append(p.Steps[last].Commands, upgrade)
 	default:
-		p.step(stepTakeOver, purpose, upgrade)
+		p.step(stepTakeOver, purpose, p.isthmus(append([]string{"upgrade"}, setFlags(values)...)...))
 	}
 }
 

@@ -32,16 +32,26 @@ type Step struct {
 
 // The values of Step.ID, in the order of a move.
 const (
-	stepInstall  = "install"
-	stepSettings = "settings"
-	stepCertify  = "certify"
-	stepAlias    = "alias"
-	stepMove     = "move"
-	stepReplace  = "replace"
-	stepWait     = "wait"
-	stepRemove   = "remove-istio"
-	stepTakeOver = "take-over"
-	stepDistrust = "distrust"
+	stepInstall   = "install"
+	stepJoin      = "join"
+	stepSettings  = "settings"
+	stepCertify   = "certify"
+	stepAlias     = "alias"
+	stepExport    = "export"
+	stepMove      = "move"
+	stepReplace   = "replace"
+	stepWait      = "wait"
+	stepUnlink    = "unlink"
+	stepTakeOver  = "take-over"
+	stepRemove    = "remove-istio"
+	stepDistrust  = "distrust"
+	stepUncertify = "uncertify"
+)
+
+// The values of Plan.Next for blockers that no step resolves.
+const (
+	resolveFirst = "Resolve what blocks all namespaces, and run this command again."
+	resolveRest  = "Resolve the remaining blockers, and run this command again."
 )
 
 // The names of a new installation come from the user's shell, which stops if they are not set.
@@ -84,7 +94,11 @@ func (p *planner) isthmus(args ...string) string {
 }
 
 func (p *planner) applyCommand() string {
-	return p.isthmus("migrate", "-o", "yaml") + " | " + p.command("kubectl", "apply", "-f", "-")
+	args := []string{"migrate", "-o", "yaml"}
+	if p.group != nil {
+		args = append(args, "--contexts", strings.Join(output.Map(p.group.members, func(m *member) string { return m.input.Context }), ","))
+	}
+	return p.isthmus(args...) + " | " + p.command("kubectl", "apply", "-f", "-")
 }
 
 func setFlags(values fields) (args []string) {
@@ -114,12 +128,23 @@ func (p *planner) await(step string, blockers ...mesh.Finding) {
 func (p *planner) planSteps() (otherwise string) {
 	switch {
 	case len(p.Blockers) > p.awaited:
-		return "Resolve what blocks all namespaces, and run this command again."
+		return resolveFirst
 	case !p.input.InCluster:
 		return "Resolve any blockers, then run isthmus migrate on the cluster, without files."
 	}
 	p.prepareSteps()
-	blocked := false
+	blocked := p.namespaceSteps()
+	if !blocked || !p.hasIstio {
+		p.removalSteps()
+	}
+	if blocked || len(p.Blockers) > 0 {
+		return resolveRest
+	}
+	return "None: the cluster has no Istio."
+}
+
+// namespaceSteps moves the namespaces that are not blocked.
+func (p *planner) namespaceSteps() (blocked bool) {
 	for _, n := range p.inOrder() {
 		if len(n.Blockers) > 0 || n.BlockedBy != "" {
 			blocked = true
@@ -127,29 +152,41 @@ func (p *planner) planSteps() (otherwise string) {
 			p.moveSteps(n)
 		}
 	}
-	if !blocked || !p.hasIstio {
-		p.removalSteps()
-	}
-	if blocked || len(p.Blockers) > 0 {
-		return "Resolve the remaining blockers, and run this command again."
-	}
-	return "None: the cluster has no Istio."
+	return blocked
 }
 
 func (p *planner) prepareSteps() {
-	fresh := p.hasIstio && !p.in.Installed
-	if fresh {
+	if p.hasIstio && !p.in.Installed {
 		p.step(stepInstall, "Install Isthmus beside Istio. First set CLUSTER to a name for this cluster and FEDERATION to a DNS name "+
 			"for the mesh, and export ISTHMUS_REGISTRY and ISTHMUS_TAG.",
 			p.isthmus(append([]string{"install"}, setFlags(p.HelmValues)...)...)+" --cluster "+clusterVariable+" --federation "+federationVariable,
 		).Undo = []string{p.command("isthmus", "uninstall", "--yes")}
 	}
-	if fresh || p.due[stepSettings] {
-		p.step(stepSettings, "Apply the MeshSettings, with which Isthmus trusts Istio's workloads.", p.applyCommand())
-	}
-	if p.due[stepCertify] {
+	p.settingsStep()
+	if p.due[stepCertify] && !p.corporateStep() {
 		p.step(stepCertify, "Have Istio's CA certify the Isthmus root CA.", p.isthmus("trust", "root", "certify"))
 	}
+	p.aliasSteps()
+}
+
+func (p *planner) settingsStep() {
+	if p.hasIstio && !p.in.Installed || p.due[stepSettings] {
+		p.step(stepSettings, "Apply the MeshSettings, with which Isthmus trusts Istio's workloads.", p.applyCommand())
+	}
+}
+
+// corporateStep reports whether another CA certifies our root CA, which can have only one certificate. It then adds the alternative.
+func (p *planner) corporateStep() bool {
+	chain := p.activeRoot().GetChain()
+	if len(chain) == 0 || p.istioChain() != nil {
+		return false
+	}
+	p.step(stepCertify, "The Isthmus root CA keeps its certificate from "+chain[0].GetIssuer()+". Add the output of "+
+		"'isthmus trust bundle --format pem' to caCertificates in Istio's meshConfig; see docs/from-istio.md.")
+	return true
+}
+
+func (p *planner) aliasSteps() {
 	for _, r := range p.withoutAlias {
 		p.aliasStep(r)
 	}
@@ -157,8 +194,7 @@ func (p *planner) prepareSteps() {
 
 // aliasStep edits the ConfigMap itself, because the chart and the values that installed Istio are unknown.
 func (p *planner) aliasStep(r *revision) {
-	const unnamed = "CLUSTER.FEDERATION"
-	own := cmp.Or(p.in.TrustDomain, unnamed)
+	own := strings.Join(p.trustDomains(), ", ")
 	purpose := "Add " + own + " to " + aliasesKey + " in Istio's meshConfig. Istio's sidecars then close their open TCP connections."
 	if r.Namespace == aksNamespace {
 		p.step(stepAlias, purpose+" On AKS, edit the revision's shared ConfigMap.")
@@ -167,9 +203,11 @@ func (p *planner) aliasStep(r *revision) {
 	patch := func(meshConfig string) string {
 		return p.kubectl(r.Namespace, "patch", "configmap", r.Name, "-p", string(encoded(with(nil, "data.mesh", meshConfig))))
 	}
-	changed, _ := yaml.Marshal(merged(r.written, fields{aliasesKey: []any{own}})) // decoded JSON always encodes
+	changed, _ := yaml.Marshal(merged(r.written, fields{aliasesKey: items(p.trustDomains())})) // decoded JSON always encodes
+	unnamed := strings.NewReplacer("CLUSTER.FEDERATION", "'"+clusterVariable+"."+federationVariable+"'",
+		`.FEDERATION\n`, ".'"+federationVariable+`'\n`)
 	p.step(stepAlias, purpose+" Also add it to the values that install Istio.",
-		strings.ReplaceAll(patch(string(changed)), unnamed, "'"+clusterVariable+"."+federationVariable+"'")).Undo = []string{patch(r.Text)}
+		unnamed.Replace(patch(string(changed)))).Undo = []string{patch(r.Text)}
 }
 
 // inOrder puts a namespace that has started first, and those with gateways last.

@@ -46,6 +46,7 @@ func (p *planner) helmValues() fields {
 		set(value != nil && value != usual, "proxy."+name, fmt.Sprint(value))
 	}
 	set(p.hasIstio, "injection.istioLabel", false)
+	set(p.group != nil, "edge.enabled", false) // between networks, Istio serves no pod without a sidecar
 	set(p.input.ClusterDomain != "" && string(p.input.ClusterDomain) != defaultDomain, "clusterDomain", string(p.input.ClusterDomain))
 	set(p.roles[istioinstall.IstioCNI] > 0, "cni.enabled", true)
 	return values

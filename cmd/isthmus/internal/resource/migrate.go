@@ -31,6 +31,7 @@ import (
 func newMigrate(g *cli.Globals, offline Config) *cobra.Command {
 	var files cli.Files
 	var domain mesh.ClusterDomain
+	var contexts []string
 	c := &cobra.Command{
 		Use:   "migrate [FILE...]",
 		Short: "Plan a move from Istio and show its progress",
@@ -42,16 +43,26 @@ and the plan says what it could not check. It prints the Helm values and MeshSet
 configuration, and the commands of each remaining step, up to Istio's removal. Run it again after each
 step. The exit code is 79 if anything is blocked.
 
+If Istio spans clusters, pass all their contexts with --contexts. The plan then also joins the clusters
+and exports the Services that they share. The first context becomes the authority of a new federation.
+
 -o yaml prints only the MeshSettings, with the fields that the cluster's already has. The findings, and
 the source and fingerprint of each root certificate, go to stderr. It fails if a file is unreadable, if
 Istio's meshConfig is missing, unreadable or contradictory, or if its root certificate has expired.`,
 		Example: `  isthmus --context east migrate
   isthmus --context east migrate -o yaml | kubectl --context east apply -f -
+  isthmus migrate --contexts east,west
   isthmus migrate -R manifests`,
 		RunE: func(c *cobra.Command, args []string) error {
 			request, err := client.ApplyRequest(c, g, &files, args, true)
 			if err != nil {
 				return err
+			}
+			if c.Flags().Changed("contexts") {
+				if err := validateContexts(g, contexts, len(request.GetFiles()) > 0); err != nil {
+					return err
+				}
+				return migrateGroup(c.Context(), g, offline, contexts, domain)
 			}
 			var in migrate.Input
 			if len(request.GetFiles()) > 0 {
@@ -65,6 +76,7 @@ Istio's meshConfig is missing, unreadable or contradictory, or if its root certi
 	}
 	files.AddFlags(c)
 	g.ReadsIstio(c)
+	c.Flags().StringSliceVar(&contexts, "contexts", nil, "comma-separated kubeconfig contexts of all clusters of a multi-cluster Istio")
 	c.Flags().TextVar(&domain, "cluster-domain", domain,
 		"DNS `domain` of the Kubernetes cluster's Services (default: that of the installed control plane, or cluster.local)")
 	return cli.Interruptible(c)
@@ -114,6 +126,13 @@ func clusterToMigrate(ctx context.Context, g *cli.Globals, offline Config, domai
 	ctx, cancel = context.WithTimeout(ctx, trustPatience)
 	defer cancel()
 	err = client.Connected(ctx, g, func(ctx context.Context, cp client.Client) (err error) {
+		members, err := cp.Federation.ListClusters(ctx, &admin.ListClustersRequest{})
+		if err != nil {
+			return err
+		}
+		if i := slices.IndexFunc(members.GetClusters(), (*admin.Cluster).GetSelf); i >= 0 {
+			in.Granted = members.GetClusters()[i].GetNamespaces()
+		}
 		in.Trust, err = cp.Trust.TrustStatus(ctx, &admin.TrustStatusRequest{})
 		return err
 	})
@@ -172,7 +191,10 @@ func printPlan(p *output.Printer, plan migrate.Plan) error {
 		return printSettings(p, plan)
 	}
 	names := output.Map(plan.Namespaces, func(n *migrate.Namespace) string { return "namespace/" + n.Name })
-	err := p.Print(output.View{Doc: plan, Names: names, Text: func(p *output.Printer) { printPlanText(p, plan) }})
+	err := p.Print(output.View{Doc: plan, Names: names, Text: func(p *output.Printer) {
+		printPlanText(p, plan)
+		printSteps(p, plan.Next, plan.Steps)
+	}})
 	if n := plan.BlockerCount(); err == nil && n > 0 {
 		return report.Refusal(output.Count(n, "blocker") + " found")
 	}
@@ -234,12 +256,11 @@ func printPlanText(p *output.Printer, plan migrate.Plan) {
 		grid.Row(n.Name, string(n.State), strconv.Itoa(n.IstioPods), strconv.Itoa(n.IsthmusPods), several.Of(objects, 2))
 	}
 	grid.Print(p, "no namespace has mesh objects or pods with a proxy")
-	printSteps(p, plan)
 }
 
-func printSteps(p *output.Printer, plan migrate.Plan) {
-	if len(plan.Steps) == 0 {
-		p.Printf("\nNext step: %s\n", output.Clean(plan.Next))
+func printSteps(p *output.Printer, otherwise string, steps []migrate.Step) {
+	if len(steps) == 0 {
+		p.Printf("\nNext step: %s\n", output.Clean(otherwise))
 		return
 	}
 	section := func(title string, commands []string) {
@@ -248,7 +269,7 @@ func printSteps(p *output.Printer, plan migrate.Plan) {
 			p.Printf("    %s\n", output.Clean(command))
 		}
 	}
-	next, later := plan.Steps[0], plan.Steps[1:]
+	next, later := steps[0], steps[1:]
 	p.Printf("\n")
 	section("Next step: "+next.Purpose, next.Commands)
 	if len(next.Undo) > 0 {

@@ -140,7 +140,11 @@ func TestMigrateJudgesGatewaysAsOurs(t *testing.T) {
 	invalid := func(spec string) string {
 		return front("istio-ingress") + site + istioObject("networking", "VirtualService", "shop", "a", "{hosts: [a.test], htp: [], "+spec+"}")
 	}
+	mutual := istioObject("networking", "Gateway", "istio-egress", "out",
+		"{selector: {app: front}, servers: [{port: {number: 443, name: tls, protocol: HTTPS}, hosts: [a.test], tls: {mode: ISTIO_MUTUAL}}]}")
 	expectVerdicts(t, map[string]verdict{
+		"ISTIO_MUTUAL":             {mutual + front("istio-egress"), "bank istio-egress shop", "only the sidecars of its gateway's mesh"},
+		"ISTIO_MUTUAL, no pods":    {mutual, "", "has no effect"},
 		"own namespace":            {site + front("shop") + front("bank"), "", ""},
 		"usual namespace":          {site + front("istio-ingress"), "", ""},
 		"unlisted namespace":       {site + front("door"), "door", "gatewayNamespaces"},

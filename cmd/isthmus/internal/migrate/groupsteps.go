@@ -1,0 +1,150 @@
+package migrate
+
+import (
+	"slices"
+	"strings"
+)
+
+// each collects the steps that a function adds to each cluster.
+func (g *group) each(plan func(*member)) {
+	for _, m := range g.members {
+		before := len(m.Steps)
+		plan(m)
+		g.Steps = append(g.Steps, m.Steps[before:]...)
+	}
+}
+
+// planSteps prepares all clusters before a pod moves, and removes nothing before all pods have. It returns what to do without a step.
+func (g *group) planSteps() (otherwise string) {
+	if slices.ContainsFunc(g.members, func(m *member) bool { return len(m.Blockers) > m.awaited }) {
+		return resolveFirst
+	}
+	g.each((*member).installStep)
+	g.each((*member).joinStep)
+	g.each((*member).settingsStep)
+	g.each((*member).offlineCertifyStep)
+	g.each((*member).aliasSteps)
+	g.each((*member).exportSteps)
+	blocked := false
+	g.each(func(m *member) { blocked = m.namespaceSteps() || blocked })
+	if blocked {
+		return resolveRest
+	}
+	if len(g.Steps) == 0 {
+		g.each((*member).waitStep)
+	}
+	g.each((*member).unlinkStep)
+	g.each(func(m *member) { m.replaceIstiod(len(g.Steps) == 0) })
+	g.each(func(m *member) {
+		if m.meshHasIstio || m.TrustsIstio() {
+			m.step(stepDistrust, "Stop trusting Istio's CA.", m.applyCommand())
+		}
+	})
+	g.each((*member).uncertifyStep)
+	if slices.ContainsFunc(g.members, func(m *member) bool { return len(m.Blockers) > 0 }) {
+		return resolveRest
+	}
+	return "None: the clusters have no Istio."
+}
+
+func (m *member) installStep() {
+	if !m.in.Installed {
+		m.step(stepInstall, "Install Isthmus beside Istio. First export ISTHMUS_REGISTRY and ISTHMUS_TAG.",
+			m.isthmus(append([]string{"install"}, setFlags(m.HelmValues)...)...)).Undo = []string{m.command("isthmus", "uninstall", "--yes")}
+	}
+}
+
+// atAuthority returns a command for the authority cluster. If that is outside the plan, the user's shell names its context.
+func (m *member) atAuthority(args ...string) string {
+	if a := m.group.authority; a != nil {
+		return a.command("isthmus", args...)
+	}
+	return (&planner{input: Input{Kubeconfig: m.input.Kubeconfig}}).command("isthmus", args...) + ` --context "${AUTHORITY_CONTEXT:?}"`
+}
+
+func (m *member) joinStep() {
+	switch {
+	case m.in.TrustDomain != "":
+	case m == m.group.authority:
+		m.step(stepJoin, "Create the federation. First set FEDERATION to a DNS name for it.",
+			m.command("isthmus", "cluster", "init", m.name, patience)+" --federation "+federationVariable)
+	default:
+		token := []string{"cluster", "token", "create", m.name}
+		if len(m.exported) > 0 {
+			token = append(token, "--namespaces", strings.Join(m.exported, ","))
+		}
+		m.step(stepJoin, "Join the federation.", m.atAuthority(token...)+" | "+m.command("isthmus", "cluster", "join", "--token", "-")).
+			Undo = []string{m.command("isthmus", "cluster", "leave", "--yes")}
+	}
+}
+
+// offlineCertifyStep uses the root's key, because the intermediate CAs that Istio's tooling issues have a path length of 0.
+// The federation has one certificate, so one cluster gets the step.
+func (m *member) offlineCertifyStep() {
+	if !m.due[stepCertify] || m.corporateStep() || slices.ContainsFunc(m.group.Steps, func(s Step) bool { return s.ID == stepCertify }) {
+		return
+	}
+	const root = `"${ISTIO_ROOT_CERT:?}"`
+	step := m.step(stepCertify, "Have Istio's root CA certify the Isthmus root CA. First set ISTIO_ROOT_CERT and ISTIO_ROOT_KEY to its files, "+
+		"or run openssl where the key is.",
+		m.atAuthority("trust", "root", "csr")+" >isthmus-root.csr",
+		"openssl x509 -req -in isthmus-root.csr -CA "+root+` -CAkey "${ISTIO_ROOT_KEY:?}" -copy_extensions copy -days 365 -out isthmus-root.crt`,
+		m.atAuthority("trust", "root", "import", "-f", "isthmus-root.crt")+" -f "+root)
+	if a := m.group.authority; a != nil {
+		step.Context = a.input.Context
+	}
+}
+
+func (m *member) exportSteps() {
+	commands := m.exports.do
+	if namespaces := m.ungranted(); len(namespaces) > 0 {
+		commands = slices.Insert(commands, 0, m.atAuthority(append([]string{"cluster", "grant", m.name}, namespaces...)...))
+	}
+	if len(commands) > 0 {
+		m.step(stepExport, "Export what Istio serves across clusters, and make those names global. Add the annotations to your manifests too.",
+			commands...).Undo = m.exports.undo
+	}
+}
+
+// unlinkStep deletes the Gateways last, because the next plan finds the rest by them.
+func (m *member) unlinkStep() {
+	var commands []string
+	shared := map[string]bool{"": true}
+	for _, o := range m.objects {
+		shared[releaseOf(o.fields)] = true
+	}
+	for _, o := range slices.Concat(m.secrets, m.eastWestServices, m.eastWest, m.crossings) {
+		line := m.kubectl(o.namespace, "delete", "--cascade=foreground", o.ref())
+		namespace, release, _ := strings.Cut(releaseOf(o.fields), "/")
+		switch {
+		case o.kind == "Pod" && controllerOf(o).kind != "Pod":
+			continue
+		case slices.Contains(m.crossings, o):
+			line = m.kubectl(o.namespace, "delete", "gateway.networking.istio.io/"+o.name, "--ignore-not-found")
+		case !shared[releaseOf(o.fields)] && strings.HasPrefix(labelsOf(o.fields)["helm.sh/chart"], "gateway-"):
+			line = m.command("helm", "uninstall", "-n", namespace, release, "--wait", "--cascade", "foreground")
+		}
+		if !slices.Contains(commands, line) {
+			commands = append(commands, line)
+		}
+	}
+	if len(commands) > 0 {
+		m.step(stepUnlink, "Delete Istio's remote Secrets and east-west gateway, once no cluster has a pod left to move.", commands...)
+	}
+}
+
+// uncertifyStep removes only a certificate under a root that Istio's tooling has named. Any other may be the company's.
+func (m *member) uncertifyStep() {
+	chain := m.activeRoot().GetChain()
+	if m != m.group.authority || len(chain) == 0 {
+		return
+	}
+	top := chain[len(chain)-1].GetSubject()
+	if slices.Contains(commaList(top), "O=Istio") && m.input.Trust.GetIssuer() == "" &&
+		len(m.input.Trust.GetClusters()) <= len(m.group.members) {
+		m.step(stepUncertify, "Remove the certificate that Istio's root CA issued.", m.command("isthmus", "trust", "root", "remove", "--yes"))
+		return
+	}
+	m.Unchecked = append(m.Unchecked, "whether anything but Istio needs the root CA's certificate under "+top+
+		"; if not, run isthmus trust root remove after the move")
+}

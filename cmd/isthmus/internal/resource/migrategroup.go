@@ -1,0 +1,85 @@
+package resource
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"isthmus.dev/isthmus/cmd/isthmus/internal/migrate"
+	"isthmus.dev/isthmus/cmd/isthmus/internal/report"
+	"isthmus.dev/isthmus/internal/cli"
+	"isthmus.dev/isthmus/internal/exit"
+	"isthmus.dev/isthmus/internal/hint"
+	"isthmus.dev/isthmus/internal/output"
+	"isthmus.dev/isthmus/mesh"
+)
+
+func validateContexts(g *cli.Globals, contexts []string, hasFiles bool) error {
+	switch own := g.Kubernetes.Context; {
+	case hasFiles, g.Cluster+g.Admin+g.Credential != "":
+		return exit.Usagef("--contexts cannot be combined with files, --cluster, --admin or --credential")
+	case len(contexts) < 2, len(contexts) > migrate.MaxClusters, slices.Contains(contexts, ""):
+		return hint.Wrap(exit.Usagef("--contexts needs 2 to %d names", migrate.MaxClusters), "for one cluster, use --context")
+	case own == "" && g.Printer.Format == output.YAML:
+		return hint.Wrap(exit.Usagef("-o yaml prints the MeshSettings of one cluster"), "select it with --context")
+	case own != "" && !slices.Contains(contexts, own):
+		return exit.Usagef("--contexts lacks the --context %q", own)
+	}
+	for i, name := range contexts {
+		if slices.Contains(contexts[:i], name) {
+			return exit.Usagef("--contexts names %q twice", name)
+		}
+	}
+	return nil
+}
+
+// migrateGroup plans the clusters of one Istio mesh.
+func migrateGroup(ctx context.Context, g *cli.Globals, offline Config, contexts []string, domain mesh.ClusterDomain) error {
+	var inputs []migrate.Input
+	for _, name := range contexts {
+		one := *g
+		one.Kubernetes.Context = name
+		in, err := clusterToMigrate(ctx, &one, offline, domain)
+		if err != nil {
+			return fmt.Errorf("read context %q: %w", name, err)
+		}
+		in.Now = time.Now()
+		inputs = append(inputs, in)
+	}
+	plan := migrate.NewGroup(inputs)
+	if g.Printer.Format == output.YAML {
+		return printSettings(&g.Printer, plan.Clusters[slices.Index(contexts, g.Kubernetes.Context)].Plan)
+	}
+	blockers := 0
+	for _, c := range plan.Clusters {
+		blockers += c.BlockerCount()
+	}
+	err := g.Printer.Print(output.View{Doc: plan, Names: contexts, Text: func(p *output.Printer) { printGroupText(p, plan) }})
+	if err == nil && blockers > 0 {
+		return report.Refusal(output.Count(blockers, "blocker") + " found")
+	}
+	return err
+}
+
+func printGroupText(p *output.Printer, plan migrate.GroupPlan) {
+	for _, c := range plan.Clusters {
+		p.Printf("== Cluster %s (context %s)\n\n", output.Clean(c.Name), output.Clean(c.Context))
+		printPlanText(p, c.Plan)
+		p.Printf("\n")
+	}
+	p.Printf("== Across clusters\n\n")
+	grid := output.NewGrid("NAMESPACE", "SERVICE", "PODS IN")
+	for _, s := range plan.Services {
+		grid.Row(s.Namespace, s.Name, strings.Join(s.Clusters, ", "))
+	}
+	grid.Print(p, "no Service is known to depend on Istio's east-west gateways")
+	for _, difference := range plan.Differences {
+		p.Printf("\n%s\n", output.Clean(difference))
+	}
+	printSteps(p, plan.Next, output.Map(plan.Steps, func(s migrate.Step) migrate.Step {
+		s.Purpose = "[" + s.Context + "] " + s.Purpose
+		return s
+	}))
+}
