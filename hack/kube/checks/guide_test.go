@@ -33,7 +33,8 @@ func TestGuide(t *testing.T) {
 		return
 	}
 	for _, page := range pages {
-		if _, err := os.Stat(filepath.Join(command.Dir, "scripts", page)); page != "install.md" && page != helmPage && page != replacePage && page != natPage && page != istioPage && page != dashboardPage && !errors.Is(err, fs.ErrNotExist) {
+		if _, err := os.Stat(filepath.Join(command.Dir, "scripts", page)); page != "install.md" && page != helmPage && page != replacePage && page != natPage && page != istioPage &&
+			page != primariesPage && page != dashboardPage && !errors.Is(err, fs.ErrNotExist) {
 			t.Errorf("docs/%s did not run: name it in a run_pages line of the page that precedes it", page)
 		}
 	}

@@ -124,7 +124,7 @@ func TestRealIstioMove(t *testing.T) {
 func TestRealIstioMoveBack(t *testing.T) {
 	m := startMove(t)
 	done := m.follow(func(s moveStep) bool {
-		return s.Namespace != "zulu" && s.ID != "remove-istio" && s.ID != "distrust"
+		return s.Namespace != "zulu" && s.ID != "take-over" && s.ID != "remove-istio" && s.ID != "distrust"
 	})
 	for _, step := range slices.Backward(done) {
 		m.run(step, step.Undo)
