@@ -22,6 +22,7 @@ var checks = map[string]check{
 	"hiddenBySidecar":        {"VirtualService", "routes another namespace's Service, and that a Sidecar omits", (*index).hiddenBySidecar},
 	"namesHeadlessServer":    {"DestinationRule", "has subjectAltNames for a headless Service", (*index).namesHeadlessServer},
 	"portOmitsDisable":       {"DestinationRule", "has the mode DISABLE, and a port without tls", (*index).portOmitsDisable},
+	"originatesWithoutSNI":   {"DestinationRule", "originates TLS to a Service without sni", (*index).originatesWithoutSNI},
 	"takesTCPPort":           {"ServiceEntry", "has a TCP port and no addresses", (*index).takesTCPPort},
 	"entryUnderRegistryOnly": {"ServiceEntry", "is the first with HTTP or TLS ports under REGISTRY_ONLY", (*index).entryUnderRegistryOnly},
 }
@@ -109,6 +110,13 @@ func (x *index) namesHeadlessServer(o Object) bool {
 func (x *index) portOmitsDisable(o Object) bool {
 	const ports = "spec.trafficPolicy.portLevelSettings"
 	return o.has("spec.trafficPolicy.tls.mode", "DISABLE") && len(o.texts(ports)) > len(o.texts(ports+".tls"))
+}
+
+func (x *index) originatesWithoutSNI(o Object) bool {
+	toService := func(name string) bool { return strings.Contains(string(o.host(name)), ".svc.") }
+	lacksSNI := func(tls string) bool { return o.has(tls+".mode", "SIMPLE", "MUTUAL") && len(o.texts(tls+".sni")) == 0 }
+	return slices.ContainsFunc(o.texts("spec.host"), toService) &&
+		(lacksSNI("spec.trafficPolicy.tls") || lacksSNI("spec.trafficPolicy.portLevelSettings.tls"))
 }
 
 func (x *index) takesTCPPort(o Object) bool {

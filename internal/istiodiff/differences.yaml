@@ -249,6 +249,21 @@
   see: protocols.md#routing-by-host-and-sni
   signs:
   - {check: takesTCPPort}
+- id: both-route-apis
+  effect: may-break
+  text: >-
+    A Gateway API route for a Service replaces its VirtualService on all ports. In Istio the older object applies to each port.
+  reason: The two APIs order their routes differently, so they are not merged.
+  fix: route the Service with one API
+  signs:
+  - {code: ISM0322}
+- id: default-sni
+  effect: may-break
+  text: Without sni, TLS origination sends and verifies the destination's name. Istio takes the request's Host header.
+  reason: A client must not choose the name that is verified.
+  fix: set sni to a name in the server's certificate
+  signs:
+  - {check: originatesWithoutSNI}
 - id: address-before-host
   effect: depends
   text: >-
@@ -364,6 +379,13 @@
   signs:
   - {kind: WorkloadEntry}
   - {kind: WorkloadGroup}
+- id: denied-greeting
+  effect: depends
+  text: A denied TCP client gets nothing from a server that speaks first. In Istio it is served until it sends a byte.
+  reason: A denied client must not read.
+  fix: allow the clients that only listen
+  signs:
+  - {kind: AuthorizationPolicy}
 - id: load-balancing
   effect: changes
   text: >-

@@ -76,12 +76,8 @@ func (c call) send(f facts) error {
 		return err
 	}
 	switch scheme {
-	case "tcp", "silent":
-		if scheme == "tcp" {
-			fmt.Fprint(conn, greeting)
-		}
-		f["status"] = "connected"
-		return json.NewDecoder(conn).Decode(&f)
+	case "tcp", "silent", "listen":
+		return converse(conn, scheme, f)
 	case "https":
 		if conn, err = c.handshake(conn, cmp.Or(c.SNI, named.Hostname()), f); err != nil {
 			return err
@@ -99,6 +95,20 @@ func (c call) send(f facts) error {
 	body, err := io.ReadAll(response.Body)
 	f["body"] = string(body)
 	return errors.Join(err, json.Unmarshal([]byte(cmp.Or(response.Header.Get(factsHeader), "{}")), &f))
+}
+
+// converse reads the server's line. A silent client then checks that the server hears it too.
+func converse(conn net.Conn, scheme string, f facts) error {
+	if scheme == "tcp" {
+		fmt.Fprint(conn, greeting)
+	}
+	f["status"] = "connected"
+	decoder := json.NewDecoder(conn)
+	if err := decoder.Decode(&f); err != nil || scheme != "silent" {
+		return err
+	}
+	fmt.Fprintln(conn, "{}")
+	return decoder.Decode(&f)
 }
 
 // handshake accepts every certificate, and reports its name.

@@ -144,7 +144,7 @@ func authorize(w http.ResponseWriter, r *http.Request) {
 	}
 }
 
-// lines sends each TCP client one line, at once or after the client's first.
+// lines sends each TCP client one line, at once or after the client's first, and then echoes.
 func (s *server) lines(clientFirst bool) func(net.Listener) error {
 	return func(listener net.Listener) error {
 		for {
@@ -167,7 +167,7 @@ func (s *server) lines(clientFirst bool) func(net.Listener) error {
 					}
 				}
 				_ = json.NewEncoder(conn).Encode(f)
-				_, _ = io.Copy(io.Discard, conn)
+				_, _ = io.Copy(conn, conn)
 			}()
 		}
 	}

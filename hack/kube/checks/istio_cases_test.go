@@ -122,6 +122,9 @@ func (c probeCall) outcome(facts map[string]string) string {
 	if id := clientIdentity.FindStringSubmatch(facts[">x-forwarded-client-cert"]); id != nil {
 		facts["mtls"] = id[1] + "/" + id[2]
 	}
+	if _, reason, present := strings.Cut(facts["<www-authenticate"], `", `); present {
+		facts["<www-authenticate"] = reason // the realm before it repeats the URL
+	}
 	maps.DeleteFunc(facts, func(key, value string) bool {
 		return unseen.MatchString(key) && !slices.Contains(c.see, key) || key == "proto" && value == "HTTP/1.1"
 	})

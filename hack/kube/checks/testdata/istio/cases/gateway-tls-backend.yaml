@@ -1,6 +1,6 @@
 about: A gateway uses TLS with a Service.
 calls:
-- plain http://backend.example.com/ via=ingress.istio-system
+- plain http://backend.example.com/ via=ingress.istio-system differs=default-sni
 ---
 apiVersion: networking.istio.io/v1
 kind: Gateway

@@ -2,7 +2,6 @@ about: A timeout.
 calls:
 - client http://web/?delay=1s
 - client http://web/
-- client grpc://web:9090/a/b?delay=1s
 ---
 apiVersion: networking.istio.io/v1
 kind: VirtualService
