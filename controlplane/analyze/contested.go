@@ -163,7 +163,7 @@ func (a *analysis) limitedEntry(s *mesh.Service, own *translate.Host, at rule.Or
 	if s.Outside.DefaultNamespaces {
 		audience = a.snapshot.Mesh.Defaults().Services.For(s.Home())
 	}
-	if !slices.Equal(audience, own.Outside.Namespaces) {
+	if !slices.Equal(audience, own.Outside.Namespaces) && !s.Outside.OnLoopback() { // a policy that needs it elsewhere has a finding
 		a.ownClientsOnly(at, table.Reason(table.DeniesAny(s.Home(), s.Name.Name)))
 	}
 	for _, wider := range own.Outside.Wider {

@@ -64,7 +64,7 @@ func (a *analysis) gatewayCredentials(p *rule.Policy) {
 	}
 	place, before := at(p.Origin, "spec.trafficPolicy.tls.credentialName"), len(a.out)
 	gateways, level := a.gatewaysUnder(p), mesh.LevelInfo
-	if len(gateways) == 0 && a.snapshot.Trust != nil {
+	if len(gateways) == 0 && (a.snapshot.Trust != nil || a.snapshot.Workloads.Len() > 0) {
 		level = mesh.LevelWarning
 	}
 	a.add(level, codeGatewaysOnly, place, "route the host through a gateway, or add a workloadSelector for the sidecars",

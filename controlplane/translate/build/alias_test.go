@@ -152,3 +152,16 @@ func TestIndirectBackendsNeedTheTargetsGrant(t *testing.T) {
 		}
 	}
 }
+
+func TestHeadlessServiceTakesNoVIPFromEarlierRoutes(t *testing.T) {
+	name := mesh.ServiceName{Namespace: "shop", Name: "db"}
+	state := byHostBase(t, "routeByHost: true").Apply(
+		mesh.SetVIPs{VIPs: map[mesh.Host]netip.Addr{name.LocalHost(): netip.MustParseAddr("240.240.1.1")}},
+		mesh.SetObject{
+			Name:  mesh.ObjectName{Kind: "Service", Namespace: name.Namespace, Name: name.Name},
+			Value: &mesh.Service{Name: name, Listed: true, Headless: true, Ports: []mesh.Port{{Number: 80, Protocol: mesh.HTTP}}},
+		})
+	if vip := AnyHost(state.Snapshot(), name.LocalHost()).VIP; vip.IsValid() {
+		t.Errorf("the headless Service has the virtual IP %s", vip)
+	}
+}

@@ -2,6 +2,7 @@ package build
 
 import (
 	"maps"
+	"net/netip"
 	"reflect"
 	"slices"
 	"strings"
@@ -365,6 +366,9 @@ func localHost(s *world.Snapshot, self translate.Self, name mesh.ServiceName) *t
 		return nil
 	}
 	h := translate.LocalHost(self, service, s.Backends.At(name), s.Lingering.At(name), s.Rules.At(host), s.VIP(host))
+	if service.Headless { // routes that preceded the Service leave a virtual IP, which must not replace the pods in DNS
+		h.VIP = netip.Addr{}
+	}
 	h.HostOwners = s.Mesh.Owners()
 	h.Splits = splitsOf(s, h)
 	if service.Outside == nil {
