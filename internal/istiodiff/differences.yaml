@@ -238,7 +238,7 @@
   reason: A policy could otherwise be evaded with dot segments.
   fix: check the applications that sign or compare raw paths
   signs:
-  - {code: ISM0102, value: '^\S*pathNormalization'}
+  - {kind: MeshConfig, field: pathNormalization.normalization, value: ^NONE$}
 - id: entry-takes-port
   effect: may-break
   text: >-
@@ -252,7 +252,8 @@
 - id: both-route-apis
   effect: may-break
   text: >-
-    A Gateway API route for a Service replaces its VirtualService on all ports. In Istio the older object applies to each port.
+    A Gateway API route for a Service replaces its VirtualService on all ports. In Istio the VirtualService keeps the other
+    ports.
   reason: The two APIs order their routes differently, so they are not merged.
   fix: route the Service with one API
   signs:
@@ -264,6 +265,13 @@
   fix: set sni to a name in the server's certificate
   signs:
   - {check: originatesWithoutSNI}
+- id: tcp-route-to-http-port
+  effect: may-break
+  text: A tcp or tls route cannot lead to a port that declares HTTP, if its pods have sidecars.
+  reason: Sidecars negotiate HTTP/2 with each other on such a port.
+  fix: use an http route, or declare no protocol on the port
+  signs:
+  - {code: ISM0207, value: '^spec\.(tcp|tls).*destination'}
 - id: address-before-host
   effect: depends
   text: >-

@@ -1,5 +1,5 @@
 # Generated: see README.md. Istio ran with stock Envoy, not its own build.
-version: "client version: 1.29.6"
+version: "1.29.6"
 cases:
   authorizer-down:
     "client http://web/":
@@ -212,6 +212,11 @@ cases:
       "200 pod=external:443 mtls=shop/client host=out-simple.example.com path=/ >x-forwarded-for=$client >x-forwarded-proto=https tls=out-simple.example.com"
     "plain https://out-simple.example.com/ via=egress.istio-system":
       "closed"
+  egress-tenant-rule:
+    "client http://out-tenant.example.com/":
+      "200 pod=external:9443 mtls=shop/client host=out-tenant.example.com path=/ >x-forwarded-for=$client >x-forwarded-proto=https client=partner tls=out-tenant.example.com"
+    "plain https://out-tenant.example.com/ via=egress.istio-system":
+      "closed"
   egress-wrong-ca:
     "client http://out-wrong-ca.example.com/":
       "503"
@@ -247,9 +252,18 @@ cases:
       "200 pod=external:443 host=mine.example.com path=/ server=server tls=mine.example.com"
     "guest https://mine.example.com/":
       "closed"
+  entry-loopback-route:
+    "client http://reviews/":
+      "200 pod=client:8070 host=reviews path=/ >x-forwarded-proto=http"
   entry-mutual-to-address:
     "client http://pod.example.com/":
       "200 pod=web:8080 mtls=shop/client host=pod.example.com path=/ >x-forwarded-proto=http"
+  entry-mutual-to-only-address:
+    "client http://$web:8090/":
+      "200 pod=web:8090 mtls=shop/client host=$web:8090 path=/ >x-forwarded-proto=http"
+  entry-none-other-address:
+    "client http://none.example.com/ via=$plain":
+      "200 pod=plain:80 host=none.example.com path=/ >x-forwarded-proto=http"
   entry-none:
     "client http://none.example.com/":
       "200 pod=external:80 host=none.example.com path=/ >x-forwarded-proto=http"
@@ -260,6 +274,9 @@ cases:
       "closed"
     "client http://cdn.example.com/ via=api.example.com":
       "502"
+  entry-range-route:
+    "client tcp://$second:7000":
+      "connected pod=web:7000"
   entry-range:
     "client tcp://$second:7000":
       "connected pod=external:7000"
@@ -298,6 +315,9 @@ cases:
   entry-subsets:
     "client http://sets.example.com/":
       "200 pod=external:8090 host=sets.example.com path=/ >x-forwarded-proto=http"
+  entry-tcp-captures:
+    "client tcp://$plain:7000":
+      "connected pod=external:7000"
   entry-tcp-without-address:
     "client tcp://queue.example.com:7000":
       "connected pod=external:7000"
@@ -322,6 +342,9 @@ cases:
       "closed"
     "client https://a.cdn.example.com/ via=$external":
       "200 pod=external:443 host=a.cdn.example.com path=/ server=server tls=a.cdn.example.com"
+  entry-without-dns:
+    "client http://only.example.org/":
+      "unresolved"
   filter-lua:
     "client http://web/":
       "200 pod=web:8080 mtls=shop/client host=web path=/ >x-forwarded-proto=http >x-lua=1"
@@ -336,9 +359,6 @@ cases:
   filter-wasm:
     "client http://web/":
       "200 pod=web:8080 mtls=shop/client host=web path=/ >x-forwarded-proto=http"
-  gateway-auto-passthrough:
-    "plain https://b.example.org/ via=ingress.istio-system":
-      "closed"
   gateway-claim-header-route:
     "plain http://sub.example.com/ via=ingress.istio-system jwt=$alice":
       "200 pod=web:8080 mtls=istio-system/ingress host=sub.example.com path=/ >x-forwarded-for=$plain >x-forwarded-proto=http >x-sub=alice"
@@ -350,7 +370,7 @@ cases:
     "plain http://claims.example.com/ via=ingress.istio-system jwt=$bob":
       "404"
     "plain http://claims.example.com/ via=ingress.istio-system jwt=$forged":
-      "401 <www-authenticate=Bearer realm=\"http://claims.example.com/\", error=\"invalid_token\""
+      "401 <www-authenticate=error=\"invalid_token\""
   gateway-cors-and-policy:
     "plain OPTIONS http://cors.example.com/ via=ingress.istio-system origin:https://a.test access-control-request-method:PUT":
       "403"
@@ -474,10 +494,13 @@ cases:
       "connected pod=web:7001"
   gateway-tls-backend:
     "plain http://backend.example.com/ via=ingress.istio-system":
-      "503"
+      "200 pod=web:8443 host=backend.example.com path=/ >x-forwarded-for=$plain >x-forwarded-proto=http tls=backend.example.com"
   gateway-tls-to-tcp:
     "plain https://raw.example.com/ via=ingress.istio-system":
       "200 pod=plain:8080 host=raw.example.com path=/ server=gateway"
+  gateway-trace-header:
+    "plain http://traced.example.com/ via=ingress.istio-system tracestate:a=1":
+      "200 pod=guest:8080 mtls=istio-system/ingress host=traced.example.com path=/ >x-forwarded-for=$plain >x-forwarded-proto=http"
   gateway-two-certificates:
     "plain https://c1.example.com/ via=ingress.istio-system":
       "200 pod=web:8080 mtls=istio-system/ingress host=c1.example.com path=/ >x-forwarded-for=$plain >x-forwarded-proto=https server=gateway"
@@ -543,6 +566,9 @@ cases:
       "404"
     "plain https://guest.example.com/ via=public.shop":
       "200 pod=guest:8080 mtls=shop/public-istio host=guest.example.com path=/ >x-forwarded-for=$plain >x-forwarded-proto=https server=gateway"
+  httproute-beside-virtual-service:
+    "client http://web/":
+      "200 pod=web:8080 mtls=shop/client host=web path=/ >x-forwarded-proto=http"
   httproute-conditions:
     "client http://web/ x-a:1":
       "200 pod=web:8080 mtls=shop/client host=web path=/ >x-a=1 >x-forwarded-proto=http"
@@ -630,7 +656,7 @@ cases:
     "client http://web/ jwt=$alice":
       "200 pod=web:8080 mtls=shop/client host=web path=/ >x-forwarded-proto=http"
     "client http://web/ jwt=$bob":
-      "403 <www-authenticate=Bearer realm=\"http://web/\", error=\"invalid_token\""
+      "403 <www-authenticate=error=\"invalid_token\""
   jwt-claim-headers:
     "client http://web/ jwt=$alice x-sub:forged":
       "200 pod=web:8080 mtls=shop/client host=web path=/ >x-forwarded-proto=http >x-org=one >x-sub=alice"
@@ -656,7 +682,7 @@ cases:
     "client http://web/ jwt=$alice":
       "200 pod=web:8080 mtls=shop/client host=web path=/ >x-forwarded-proto=http"
     "client http://web/ jwt=$forged":
-      "401 <www-authenticate=Bearer realm=\"http://web/\", error=\"invalid_token\""
+      "401 <www-authenticate=error=\"invalid_token\""
   jwt-forged-claim-header:
     "client http://web/ x-sub:forged":
       "200 pod=web:8080 mtls=shop/client host=web path=/ >x-forwarded-proto=http"
@@ -667,12 +693,12 @@ cases:
     "client http://web/ cookie:session=$alice":
       "200 pod=web:8080 mtls=shop/client host=web path=/ >cookie=session=$alice >x-forwarded-proto=http"
     "client http://web/ cookie:session=$forged":
-      "401 <www-authenticate=Bearer realm=\"http://web/\", error=\"invalid_token\""
+      "401 <www-authenticate=error=\"invalid_token\""
   jwt-from-header:
     "client http://web/ x-token:t=$alice":
       "200 pod=web:8080 mtls=shop/client host=web path=/ >x-forwarded-proto=http"
     "client http://web/ x-token:t=$forged":
-      "401 <www-authenticate=Bearer realm=\"http://web/\", error=\"invalid_token\""
+      "401 <www-authenticate=error=\"invalid_token\""
     "client http://web/ x-token:$alice":
       "200 pod=web:8080 mtls=shop/client host=web path=/ >x-forwarded-proto=http >x-token=$alice"
     "client http://web/ jwt=$forged":
@@ -681,7 +707,7 @@ cases:
     "client http://web/?token=$alice&a=1":
       "200 pod=web:8080 mtls=shop/client host=web path=/?a=1 >x-forwarded-proto=http"
     "client http://web/?token=$forged":
-      "401 <www-authenticate=Bearer realm=\"http://web/?token=eyJhbGciOiJSUzI1NiJ9.eyJpc3MiOiJsb2dpbiIsInN1YiI6ImFsaWNlIiwiYXVkIjoic2hvcCIsImF6cCI6ImFwcCIsImdyb3VwcyI6WyJhZG1pbiIsImRldiJdLCJzY29wZSI6InJlYWQgd3JpdGUiLCJvcmciOnsiaWQiOiJvbmUifX0.nT39cKxGAE5OZmBTol50iAARGwiuWGEqVk_pnsZEcuShHrr4DUpK__Rp3uIrjE7F11p\", error=\"invalid_token\""
+      "401 <www-authenticate=error=\"invalid_token\""
   jwt-keys-over-http:
     "client http://web/ jwt=$alice":
       "200 pod=web:8080 mtls=shop/client host=web path=/ >x-forwarded-proto=http"
@@ -755,27 +781,27 @@ cases:
     "client http://web/ jwt=$carol":
       "200 pod=web:8080 mtls=shop/client host=web path=/ >x-forwarded-proto=http"
     "client http://web/?access_token=$forged jwt=$carol":
-      "401 <www-authenticate=Bearer realm=\"http://web/?access_token=eyJhbGciOiJSUzI1NiJ9.eyJpc3MiOiJsb2dpbiIsInN1YiI6ImFsaWNlIiwiYXVkIjoic2hvcCIsImF6cCI6ImFwcCIsImdyb3VwcyI6WyJhZG1pbiIsImRldiJdLCJzY29wZSI6InJlYWQgd3JpdGUiLCJvcmciOnsiaWQiOiJvbmUifX0.nT39cKxGAE5OZmBTol50iAARGwiuWGEqVk_pnsZEcuShHrr4DUpK__Rp3uIr\", error=\"invalid_token\""
+      "401 <www-authenticate=error=\"invalid_token\""
   jwt-undeclared-port:
     "client http://web:8081/ jwt=$forged":
-      "401 <www-authenticate=Bearer realm=\"http://web:8081/\", error=\"invalid_token\""
+      "401 <www-authenticate=error=\"invalid_token\""
     "client tcp://web:7002":
       "connected pod=web:7002"
   jwt-verification:
     "client http://web/ jwt=$alice":
       "200 pod=web:8080 mtls=shop/client host=web path=/ >x-forwarded-proto=http"
     "client http://web/ jwt=$expired":
-      "401 <www-authenticate=Bearer realm=\"http://web/\", error=\"invalid_token\""
+      "401 <www-authenticate=error=\"invalid_token\""
     "client http://web/ jwt=$forged":
-      "401 <www-authenticate=Bearer realm=\"http://web/\", error=\"invalid_token\""
+      "401 <www-authenticate=error=\"invalid_token\""
     "client http://web/ jwt=$carol":
-      "401 <www-authenticate=Bearer realm=\"http://web/\", error=\"invalid_token\""
+      "401 <www-authenticate=error=\"invalid_token\""
     "client http://web/ jwt=text":
-      "401 <www-authenticate=Bearer realm=\"http://web/\", error=\"invalid_token\""
+      "401 <www-authenticate=error=\"invalid_token\""
     "client http://web/ authorization:Basic":
       "200 pod=web:8080 mtls=shop/client host=web path=/ >authorization=Basic >x-forwarded-proto=http"
     "client http://web/?access_token=$forged":
-      "401 <www-authenticate=Bearer realm=\"http://web/?access_token=eyJhbGciOiJSUzI1NiJ9.eyJpc3MiOiJsb2dpbiIsInN1YiI6ImFsaWNlIiwiYXVkIjoic2hvcCIsImF6cCI6ImFwcCIsImdyb3VwcyI6WyJhZG1pbiIsImRldiJdLCJzY29wZSI6InJlYWQgd3JpdGUiLCJvcmciOnsiaWQiOiJvbmUifX0.nT39cKxGAE5OZmBTol50iAARGwiuWGEqVk_pnsZEcuShHrr4DUpK__Rp3uIr\", error=\"invalid_token\""
+      "401 <www-authenticate=error=\"invalid_token\""
     "client tcp://web:7000":
       "connected pod=web:7000"
   mtls-disable-with-policy:
@@ -848,6 +874,9 @@ cases:
   originate-no-secret:
     "client http://no-secret.example.com/":
       "503"
+  originate-no-selector:
+    "client http://all.example.com/":
+      "200 pod=external:80 host=all.example.com path=/ >x-forwarded-proto=http"
   originate-other-sni:
     "client http://other-sni.example.com/":
       "200 pod=external:443 host=other-sni.example.com path=/ >x-forwarded-proto=http tls=a.example.org"
@@ -1268,6 +1297,13 @@ cases:
       "403"
     "client http://web/b":
       "200 pod=web:8080 mtls=shop/client host=web path=/b >x-forwarded-proto=http"
+  policy-server-speaks-first:
+    "client listen://web:7001":
+      "connected pod=web:7001"
+    "client silent://web:7001":
+      "closed"
+    "guest silent://web.shop:7001":
+      "connected pod=web:7001"
   policy-service-account:
     "client http://web.shop/":
       "403"
@@ -1436,7 +1472,10 @@ cases:
       "200 pod=web:8080 mtls=shop/client host=inner.example.org path=/ >x-envoy-original-host=web >x-forwarded-proto=http"
   route-http-to-tcp-port:
     "client http://reviews/":
-      "503"
+      "200 pod=web:8090 host=reviews path=/ >x-forwarded-proto=http"
+  route-http-to-tls-port:
+    "client http://reviews/":
+      "200 pod=web:8090 host=reviews path=/ >x-forwarded-proto=http"
   route-method:
     "client POST http://reviews.shop/":
       "200 pod=reviews-v2:8080 mtls=shop/client host=reviews.shop path=/ >x-forwarded-proto=http"
@@ -1635,8 +1674,6 @@ cases:
       "504"
     "client http://web/":
       "200 pod=web:8080 mtls=shop/client host=web path=/ >x-forwarded-proto=http"
-    "client grpc://web:9090/a/b?delay=1s":
-      "200 <grpc-status=14"
   route-two-in-namespace:
     "client http://web/a":
       "200 pod=web:8080 mtls=shop/client host=web path=/a >x-forwarded-proto=http"
@@ -1751,7 +1788,7 @@ cases:
       "200 pod=reviews-v1:8080 mtls=shop/client host=reviews path=/ >x-forwarded-proto=http | 200 pod=reviews-v2:8080 mtls=shop/client host=reviews path=/ >x-forwarded-proto=http"
   rule-hash-query:
     "client http://reviews/?user=ann sticky":
-      "rejected"
+      "200 pod=one-pod:8080 mtls=shop/client host=reviews path=/?user=ann >x-forwarded-proto=http"
   rule-hash-source:
     "client http://reviews/ sticky":
       "200 pod=one-pod:8080 mtls=shop/client host=reviews path=/ >x-forwarded-proto=http"
@@ -1809,6 +1846,9 @@ cases:
       "200 pod=web:8080 mtls=shop/client host=web path=/ >x-forwarded-proto=http"
     "client http://plain.outside/":
       "200 pod=plain:8080 host=plain.outside path=/ >x-forwarded-proto=http proto=HTTP/2.0"
+  rule-wildcard-keeps-subsets:
+    "guest http://reviews.shop/":
+      "503"
   service-alias-as-destination:
     "client http://reviews/":
       "503"
@@ -1817,6 +1857,9 @@ cases:
       "200 pod=guest:8080 mtls=shop/client host=alias path=/ >x-forwarded-proto=http"
     "client http://web/":
       "200 pod=web:8080 mtls=shop/client host=web path=/ >x-forwarded-proto=http"
+  service-alias-at-gateway:
+    "plain http://alias.example.com/ via=ingress.istio-system":
+      "200 pod=web:8080 mtls=istio-system/ingress host=alias.example.com path=/ >x-forwarded-for=$plain >x-forwarded-proto=http"
   service-alias-external:
     "client http://remote/":
       "200 pod=external:80 host=remote path=/ >x-forwarded-proto=http"
@@ -1835,6 +1878,9 @@ cases:
       "200 pod=web:8080 mtls=shop/client host=function.shop path=/ >x-forwarded-proto=http"
     "client http://function.shop.svc.cluster.local/":
       "200 pod=web:8080 mtls=shop/client host=function.shop.svc.cluster.local path=/ >x-forwarded-proto=http"
+  service-alias-with-port:
+    "client http://reviews/":
+      "200 pod=web:8080 mtls=shop/client host=reviews path=/ >x-forwarded-proto=http"
   service-alias:
     "client http://alias/":
       "200 pod=web:8080 mtls=shop/client host=alias path=/ >x-forwarded-proto=http"
@@ -1850,6 +1896,9 @@ cases:
       "200 pod=web:8080 mtls=shop/client host=private path=/ >x-forwarded-proto=http"
     "guest http://private.shop/":
       "503"
+  service-headless-names:
+    "client tcp://web-0.members:7000":
+      "closed"
   service-headless-policy:
     "client http://members:8080/":
       "200 pod=web:8080 mtls=shop/client host=members:8080 path=/ >x-forwarded-proto=http"

@@ -1,6 +1,7 @@
 about: An HTTPRoute and a VirtualService for one Service.
 calls:
-- client http://web/ differs=both-route-apis
+- client http://web/
+- client http://web:8082/ differs=both-route-apis
 ---
 apiVersion: networking.istio.io/v1
 kind: VirtualService
