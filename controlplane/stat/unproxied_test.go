@@ -54,3 +54,12 @@ func TestIstiosClientsCountInAdditionToOurs(t *testing.T) {
 		}
 	}
 }
+
+func TestOnlyIstiosPodsInOtherClustersAreUnproxied(t *testing.T) {
+	s := traffic.Series{Reporter: caller, Source: party("east/shop/web"), Destination: party("west/shop/ratings"), Code: 200}
+	for principal, want := range map[string]bool{"cluster.local/ns/shop/sa/ratings": true, s.Destination.Principal: false, "": false} {
+		if s.Destination.Principal = principal; unproxied(&s) != want {
+			t.Errorf("a server with the identity %q: want unproxied to be %t", principal, want)
+		}
+	}
+}

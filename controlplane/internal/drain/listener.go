@@ -105,7 +105,10 @@ func carried(side Side, l *listenerv3.Listener, c *listenerv3.FilterChain) strin
 // destination names where the connections of a filter chain go. hosts are the chain's SNI names at a gateway.
 func destination(side Side, l *listenerv3.Listener, c *listenerv3.FilterChain, hosts []string) string {
 	port, ok := translate.ChainPort(l, c)
+	bridge, bridged := strings.CutSuffix(l.GetName(), istiopeers.BridgeSuffix)
 	switch {
+	case bridged:
+		return "Istio's gateway in " + strings.TrimPrefix(bridge, translate.EgressName(""))
 	case side == Outbound:
 		return outboundDestination(c.GetName())
 	case !ok:

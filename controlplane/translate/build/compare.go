@@ -4,6 +4,8 @@ import (
 	"iter"
 	"maps"
 
+	"isthmus.dev/isthmus/controlplane/internal/istiopeers"
+	"isthmus.dev/isthmus/controlplane/translate"
 	"isthmus.dev/isthmus/controlplane/world"
 	"isthmus.dev/isthmus/internal/pmap"
 	"isthmus.dev/isthmus/mesh"
@@ -151,6 +153,11 @@ func (c Comparison) Gateway(name mesh.WorkloadName) (before, after xds.State) {
 		p.wire(next)
 		p.originate(next, true)
 		p.listen(next, &ingress{}, edits)
+		for cluster := range p.seen.Identity.IstioGateways {
+			if bridge, ok := p.layers.common.Get(xds.ListenerType, translate.EgressName(mesh.ClusterName(cluster+istiopeers.BridgeSuffix))); ok {
+				edits.put(xds.ListenerType, bridge)
+			}
+		}
 		return edits.apply(xds.State{})
 	}
 	return of(c.before), of(c.after)

@@ -82,3 +82,14 @@ func TestOverlayMarksEndpoints(t *testing.T) {
 		}
 	}
 }
+
+func TestSlotThatCannotBeProbedIsNoTarget(t *testing.T) {
+	byName := assign(t, xds.State{}, "all", "west_istio/s0")
+	for want, state := range map[bool]xds.State{false: byName, true: assign(t, byName, "gateway|west_istio", "192.0.2.1:15443")} {
+		var d directory
+		d.use(state)
+		if _, got := d.find(peer{cluster: "west_istio", slot: "s0"}); got != want {
+			t.Errorf("with a known gateway address: %t; found: %t", want, got)
+		}
+	}
+}

@@ -486,7 +486,7 @@
   kind: MeshSettings
   # The outbound port declares no protocol.
   adds: outbound TCP connections to misc.shop.svc.cluster.local:7000
-  changes: outbound TCP connections to misc.shop.svc.cluster.local:7000|inbound TCP connections to port (5432|7000) from Istio's proxies
+  changes: outbound TCP connections to misc.shop.svc.cluster.local:7000|inbound TCP connections to port (5432|7000) from Istio's proxies|(outbound|gateway) TCP connections to Istio's gateway in (west|north)
   spec:
     meshClusters: [east, west]
     istioGateways: {east: ["192.0.2.1:15443"], west: ["192.0.2.2:15443"], north: ["gateway.invalid:15443"]}
