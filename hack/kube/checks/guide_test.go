@@ -95,6 +95,8 @@ func finishPage(t *testing.T, command *exec.Cmd, failure error) bool {
 func writePageScripts(t *testing.T, dir string) (pages []string) {
 	t.Helper()
 	repository := filepath.Join("..", "..", "..")
+	program := filepath.Join(t.TempDir(), "script")
+	output(t, exec.CommandContext(t.Context(), "go", "build", "-C", repository, "-o", program, "./internal/manual/script"))
 	docs := os.DirFS(filepath.Join(repository, "docs"))
 	err := fs.WalkDir(docs, ".", func(page string, _ fs.DirEntry, err error) error {
 		if err != nil || filepath.Ext(page) != ".md" {
@@ -104,8 +106,8 @@ func writePageScripts(t *testing.T, dir string) (pages []string) {
 		if err != nil || !bytes.HasPrefix(text, []byte("<!-- runs on: kubernetes -->")) {
 			return err
 		}
-		command := exec.CommandContext(t.Context(), "go", "run", "-C", repository, "./internal/manual/script", "kubernetes", "docs/"+page)
-		command.Stderr = t.Output()
+		command := exec.CommandContext(t.Context(), program, "kubernetes", "docs/"+page)
+		command.Dir, command.Stderr = repository, t.Output()
 		script, err := command.Output()
 		if err != nil {
 			return err
