@@ -2,7 +2,9 @@ package install_test
 
 import (
 	"context"
-	"crypto/ed25519"
+	"crypto/ecdsa"
+	"crypto/elliptic"
+	"crypto/rand"
 	"crypto/x509"
 	"encoding/pem"
 	"errors"
@@ -87,8 +89,12 @@ func (p platformWithPod) List(_ context.Context, _ string, visit func(string, []
 }
 
 func TestInjectorsOverlapOnlyAfterAMove(t *testing.T) {
-	key, ca := ed25519.NewKeyFromSeed(make([]byte, ed25519.SeedSize)), &x509.Certificate{IsCA: true, BasicConstraintsValid: true}
-	der, err := x509.CreateCertificate(strings.NewReader(strings.Repeat("a", 64)), ca, ca, key.Public(), key)
+	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
+	if err != nil {
+		t.Fatal(err)
+	}
+	ca := &x509.Certificate{IsCA: true, BasicConstraintsValid: true}
+	der, err := x509.CreateCertificate(rand.Reader, ca, ca, key.Public(), key)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -137,6 +137,13 @@ func (m *member) export(namespace string, objects []*object) (served []*object, 
 	return served, true
 }
 
+// isExportable reports whether the control plane writes a ServiceExport for an object of an exported namespace.
+func isExportable(o *object) bool {
+	return o.kind == config.KindService && text(o.fields, "spec.type") != "ExternalName" && o.id() != "Service default/kubernetes" &&
+		slices.ContainsFunc(list(o.fields, "spec.ports"), func(p any) bool { return cmp.Or(text(p, "protocol"), "TCP") == "TCP" }) &&
+		!slices.ContainsFunc(list(o.fields, "metadata.ownerReferences"), func(r any) bool { return text(r, "kind") == "ServiceImport" })
+}
+
 // sortServices also names the Services that must opt out. One without pods is in neither list: Istio would serve its future pods.
 func (m *member) sortServices(namespace string, objects []*object) (served []*object, private []string) {
 	all := labelIndex{}
@@ -144,8 +151,7 @@ func (m *member) sortServices(namespace string, objects []*object) (served []*ob
 		all.add(w)
 	}
 	for _, o := range objects {
-		if o.kind != config.KindService || text(o.fields, "spec.type") == "ExternalName" ||
-			slices.ContainsFunc(list(o.fields, "metadata.ownerReferences"), func(r any) bool { return text(r, "kind") == "ServiceImport" }) {
+		if !isExportable(o) {
 			continue
 		}
 		selector := at(o.fields, "spec.selector")

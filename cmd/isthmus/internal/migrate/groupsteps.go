@@ -114,18 +114,14 @@ func (m *member) unlinkStep() {
 		shared[releaseOf(o.fields)] = true
 	}
 	for _, o := range slices.Concat(m.secrets, m.eastWestServices, m.eastWest, m.crossings) {
-		line := m.kubectl(o.namespace, "delete", "--cascade=foreground", o.ref())
-		namespace, release, _ := strings.Cut(releaseOf(o.fields), "/")
 		switch {
 		case o.kind == "Pod" && controllerOf(o).kind != "Pod":
-			continue
 		case slices.Contains(m.crossings, o):
-			line = m.kubectl(o.namespace, "delete", "gateway.networking.istio.io/"+o.name, "--ignore-not-found")
-		case !shared[releaseOf(o.fields)] && strings.HasPrefix(labelsOf(o.fields)["helm.sh/chart"], "gateway-"):
-			line = m.command("helm", "uninstall", "-n", namespace, release, "--wait", "--cascade", "foreground")
-		}
-		if !slices.Contains(commands, line) {
-			commands = append(commands, line)
+			commands = append(commands, m.kubectl(o.namespace, "delete", "gateway.networking.istio.io/"+o.name, "--ignore-not-found"))
+		case shared[releaseOf(o.fields)] || !strings.HasPrefix(labelsOf(o.fields)["helm.sh/chart"], "gateway-"):
+			commands = append(commands, m.kubectl(o.namespace, "delete", "--cascade=foreground", o.ref()))
+		case slices.Contains(m.eastWest, o): // its release has the Service too
+			commands = append(commands, m.uninstallRelease(o)...)
 		}
 	}
 	if len(commands) > 0 {

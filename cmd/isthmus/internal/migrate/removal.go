@@ -99,6 +99,15 @@ func releaseOf(f fields) string {
 	return strings.Trim(notes["meta.helm.sh/release-namespace"]+"/"+notes["meta.helm.sh/release-name"], "/")
 }
 
+// uninstallRelease uninstalls the release of a controller, and waits for its pods. Helm's --wait can fail while those terminate.
+func (p *planner) uninstallRelease(o *object) []string {
+	namespace, name, _ := strings.Cut(releaseOf(o.fields), "/")
+	return []string{
+		p.command("helm", "uninstall", "-n", namespace, name, "--cascade", "foreground", "--ignore-not-found"),
+		p.kubectl(o.namespace, "wait", patience, "--for=delete", o.ref()),
+	}
+}
+
 // removalCommands delete istiod, its meshConfigs and its webhooks. They uninstall a Helm release only if it is istiod's alone.
 // istioctl uninstall would delete the moved gateways, and the chart base has the CRDs.
 func (p *planner) removalCommands() (commands []string) {
@@ -123,10 +132,10 @@ func (p *planner) removalCommands() (commands []string) {
 	refs, byHelm := map[string][]string{}, map[string]bool{}
 	for _, o := range parts {
 		release := releaseOf(o.fields)
-		if namespace, name, _ := strings.Cut(release, "/"); !uninstall[release] || shared[release] {
+		if !uninstall[release] || shared[release] {
 			refs[o.namespace] = append(refs[o.namespace], o.ref())
 		} else if o.kind == "Deployment" {
-			commands = append(commands, p.command("helm", "uninstall", "-n", namespace, name, "--wait", "--cascade", "foreground"))
+			commands = append(commands, p.uninstallRelease(o)...)
 			byHelm[o.namespace+"/istio"+strings.TrimPrefix(o.name, "istiod")] = true
 		}
 	}

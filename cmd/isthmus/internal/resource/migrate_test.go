@@ -38,12 +38,13 @@ const exitFindings = 79
 // istioCluster is a Kubernetes cluster with Istio. A nil one is not selected.
 type istioCluster struct {
 	istioinstall.Configuration
-	objects   string // YAML
-	pods      []istioinstall.Pod
-	denied    []string
-	trust     *admin.TrustStatusResponse
-	injectors injectors.State
-	values    map[string]any
+	objects    string // YAML
+	pods       []istioinstall.Pod
+	denied     []string
+	secretsErr error
+	trust      *admin.TrustStatusResponse
+	injectors  injectors.State
+	values     map[string]any
 }
 
 func (c *istioCluster) read(context.Context, cli.Kubernetes, string, mesh.ClusterDomain) (*resource.Cluster, error) {

@@ -70,7 +70,7 @@ func (c *istioCluster) migration(context.Context, cli.Kubernetes, []string, mesh
 		err = json.Unmarshal(text, &inventory.Objects)
 	}
 	in := kubelist.MigrationOf(inventory)
-	in.Istio, in.Trust, in.Injectors, in.IstioValues = c.Configuration, c.trust, c.injectors, c.values
+	in.Istio, in.Trust, in.Injectors, in.IstioValues, in.SecretsErr = c.Configuration, c.trust, c.injectors, c.values, c.secretsErr
 	return in, err
 }
 

@@ -123,6 +123,7 @@ func TestMigratePrintsTheCommandsOfAllClusters(t *testing.T) {
 		controlled("Deployment", "bank/db", `app: db, sidecar.istio.io/inject: "true"`, "", app, istioSidecar) +
 		serviceOf("bank/db", "db", "", "") + serviceOf("bank/headless", "db", "", "clusterIP: None") + serviceOf("bank/later", "none", "", "") +
 		serviceOf("bank/hidden", "db", "annotations: {networking.istio.io/exportTo: .}", "") +
+		manifest("v1 Service", "bank/udp", "", "spec: {selector: {app: db}, ports: [{port: 53, protocol: UDP}]}") +
 		pod("bank/plain", "labels: {app: plain}", app) + serviceOf("bank/plain", "plain", "", "")
 	plan, _ := all.plan(t)
 	var text strings.Builder
@@ -225,4 +226,26 @@ func TestMigrateRemovesIstioOnlyWhenNoClusterNeedsIt(t *testing.T) {
 	}
 	west.MeshConfigs = nil
 	expect("distrust east", false)
+}
+
+func TestMigrateExportsOnlyToClustersThatWatch(t *testing.T) {
+	all := twoPrimaries(t)
+	all["west"].replace(remoteSecret("east"), "")
+	all["east"].replace("istio-remote-secret-west", "west-kubeconfig")
+	const export = " annotate namespace shop isthmus.dev/export=true"
+	if _, text := all.plan(t); !strings.Contains(text, "west"+export) || strings.Contains(text, "east"+export) {
+		t.Errorf("only east watches west: %s", text)
+	}
+}
+
+func TestMigrateWithoutPermissionForSecrets(t *testing.T) {
+	c := beforeInstallation(t)
+	c.secretsErr = errors.New("forbidden")
+	if plan, states := c.plan(t, ""); states != "bank=ready shop=ready" || !strings.Contains(fmt.Sprint(plan.Unchecked), "forbidden") {
+		t.Errorf("an unnamed cluster: %s %v", states, plan.Unchecked)
+	}
+	c.objects = pod("istio-system/istiod", "labels: {app: istiod}", "{name: discovery, env: [{name: CLUSTER_ID, value: east}]}")
+	if _, states := c.plan(t, ""); states != "bank=blocked shop=blocked" {
+		t.Errorf("a named cluster: %s", states)
+	}
 }
