@@ -18,6 +18,7 @@ type check struct {
 
 var checks = map[string]check{
 	"routesHeadlessService":  {"VirtualService", "routes a headless Service", (*index).routesHeadlessService},
+	"routesAliasAndTarget":   {"VirtualService", "routes an alias of a routed host", (*index).routesAliasAndTarget},
 	"contestsHost":           {"VirtualService", "competes with another namespace for a host", (*index).contestsHost},
 	"hiddenBySidecar":        {"VirtualService", "routes another namespace's Service, and that a Sidecar omits", (*index).hiddenBySidecar},
 	"namesHeadlessServer":    {"DestinationRule", "has subjectAltNames for a headless Service", (*index).namesHeadlessServer},
@@ -33,6 +34,9 @@ type index struct {
 	// headless has an item for each Service, and routers has the namespaces that route a host for all clients.
 	headless map[mesh.Host]bool
 	routers  map[mesh.Host]map[string]bool
+	// targets has those of ExternalName Services, and routed the hosts that sidecars of any namespace route.
+	targets map[mesh.Host]mesh.Host
+	routed  map[mesh.Host]bool
 	// scopes counts the Sidecars that omit some namespaces, and listing those of them that list a namespace.
 	scopes       int
 	listing      map[string]int
@@ -42,7 +46,10 @@ type index struct {
 }
 
 func newIndex(objects []Object) *index {
-	x := &index{root: "istio-system", headless: map[mesh.Host]bool{}, routers: map[mesh.Host]map[string]bool{}, listing: map[string]int{}}
+	x := &index{
+		root: "istio-system", headless: map[mesh.Host]bool{}, routers: map[mesh.Host]map[string]bool{}, listing: map[string]int{},
+		targets: map[mesh.Host]mesh.Host{}, routed: map[mesh.Host]bool{},
+	}
 	for _, o := range objects {
 		switch o.Kind {
 		case KindMeshConfig:
@@ -50,6 +57,9 @@ func newIndex(objects []Object) *index {
 			x.registryOnly = x.registryOnly || o.has("outboundTrafficPolicy.mode", "REGISTRY_ONLY")
 		case "Service":
 			x.headless[o.host(o.Name)] = o.has("spec.clusterIP", "None")
+			for _, target := range o.texts("spec.externalName") {
+				x.targets[o.host(o.Name)] = o.host(target)
+			}
 		case "ServiceEntry":
 			if x.namedEntry == "" && o.has("spec.ports.protocol", "HTTP", "HTTPS", "HTTP2", "GRPC", "TLS") {
 				x.namedEntry = o.id()
@@ -57,6 +67,9 @@ func newIndex(objects []Object) *index {
 		case "Sidecar":
 			x.addScope(o)
 		case "VirtualService":
+			for _, host := range o.meshHosts() {
+				x.routed[host] = true
+			}
 			for _, host := range o.publicHosts() {
 				if x.routers[host] == nil {
 					x.routers[host] = map[string]bool{}
@@ -86,6 +99,10 @@ func (x *index) addScope(o Object) {
 
 func (x *index) routesHeadlessService(o Object) bool {
 	return slices.ContainsFunc(o.meshHosts(), func(host mesh.Host) bool { return x.headless[host] })
+}
+
+func (x *index) routesAliasAndTarget(o Object) bool {
+	return slices.ContainsFunc(o.meshHosts(), func(host mesh.Host) bool { return x.routed[x.targets[host]] })
 }
 
 func (x *index) contestsHost(o Object) bool {

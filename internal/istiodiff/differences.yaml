@@ -272,6 +272,23 @@
   fix: use an http route, or declare no protocol on the port
   signs:
   - {code: ISM0207, value: '^spec\.(tcp|tls).*destination'}
+- id: second-virtual-service
+  effect: may-break
+  text: >-
+    Of a namespace's VirtualServices for a host, only the oldest applies. Istio uses the next one for the ports and clients for
+    which the oldest has no route.
+  reason: One object decides a host, and is exported with it.
+  fix: merge the routes for the host into one VirtualService
+  signs:
+  - {code: ISM0210}
+- id: routed-alias
+  effect: may-break
+  text: The routes of an ExternalName Service apply even if its target has routes. In Istio, the target's can take precedence.
+  reason: The more specific name wins.
+  fix: delete the routes that are not meant to apply
+  see: protocols.md#externalname-services
+  signs:
+  - {check: routesAliasAndTarget}
 - id: address-before-host
   effect: depends
   text: >-

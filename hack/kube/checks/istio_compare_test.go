@@ -161,7 +161,9 @@ spec:
           on_request_headers:
           - object_key: envoy.network.application_protocols
             format_string: {text_format_source: {inline_string: "istio-http/1.1,istio"}}
+  - {applyTo: HTTP_FILTER, match: {context: SIDECAR_OUTBOUND, listener: {portNumber: 8082}}, patch: *patch}
   - {applyTo: HTTP_FILTER, match: {context: SIDECAR_OUTBOUND, listener: {portNumber: 8090}}, patch: *patch}
+  - {applyTo: HTTP_FILTER, match: {context: SIDECAR_OUTBOUND, listener: {portNumber: 9090}}, patch: *patch}
 `
 
 func newIstioSide(t *testing.T, c *cluster, o *outside) *istioSide {

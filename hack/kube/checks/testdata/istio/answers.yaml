@@ -489,6 +489,9 @@ cases:
   gateway-target-port:
     "plain http://target.example.org/ via=ingress.istio-system":
       "200 pod=web:8080 mtls=istio-system/ingress host=target.example.org path=/ >x-forwarded-for=$plain >x-forwarded-proto=http"
+  gateway-tcp-to-http-port:
+    "plain https://bytes.example.com/ via=ingress.istio-system":
+      "200 pod=web:8080 mtls=istio-system/ingress host=bytes.example.com path=/ >x-forwarded-proto=https server=gateway"
   gateway-tcp:
     "plain silent://ingress.istio-system:31400":
       "connected pod=web:7001"
@@ -569,6 +572,8 @@ cases:
   httproute-beside-virtual-service:
     "client http://web/":
       "200 pod=web:8080 mtls=shop/client host=web path=/ >x-forwarded-proto=http"
+    "client http://web:8082/":
+      "200 pod=guest:8080 mtls=shop/client host=web:8082 path=/ >x-forwarded-proto=http"
   httproute-conditions:
     "client http://web/ x-a:1":
       "200 pod=web:8080 mtls=shop/client host=web path=/ >x-a=1 >x-forwarded-proto=http"
@@ -1313,6 +1318,11 @@ cases:
       "403"
     "web http://web.shop/":
       "200 pod=web:8080 mtls=shop/web host=web.shop path=/ >x-forwarded-proto=http"
+  policy-undeclared-port-in-scope:
+    "client http://web:8081/a":
+      "200 pod=web:8081 mtls=shop/client host=web:8081 path=/a >x-forwarded-proto=http"
+    "client http://web:8081/b":
+      "403"
   policy-waypoint:
     "client http://web/":
       "200 pod=web:8080 mtls=shop/client host=web path=/ >x-forwarded-proto=http"
@@ -1635,6 +1645,9 @@ cases:
   route-scheme:
     "client http://reviews.shop/":
       "200 pod=reviews-v2:8080 mtls=shop/client host=reviews.shop path=/ >x-forwarded-proto=http"
+  route-second-for-other-port:
+    "client http://web/":
+      "200 pod=guest:8080 mtls=shop/client host=web path=/ >x-forwarded-proto=http"
   route-sni:
     "client https://a.example.com/":
       "200 pod=web:8443 host=a.example.com path=/ server=server tls=a.example.com"
@@ -1849,6 +1862,9 @@ cases:
   rule-wildcard-keeps-subsets:
     "guest http://reviews.shop/":
       "503"
+  service-alias-and-target-routed:
+    "client http://alias/":
+      "200 pod=web:8080 mtls=shop/client host=alias path=/ >x-forwarded-proto=http"
   service-alias-as-destination:
     "client http://reviews/":
       "503"

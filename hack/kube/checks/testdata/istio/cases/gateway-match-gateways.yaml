@@ -18,5 +18,5 @@ spec:
   gateways: [plain-http, mesh]
   http:
   - match: [{gateways: [plain-http], port: 80}]
-    route: [{destination: {host: guest.other.svc.cluster.local}}]
+    route: [{destination: {host: guest.other.svc.cluster.local, port: {number: 80}}}]
   - {route: [{destination: {host: web}}]}

@@ -24,4 +24,4 @@ metadata: {name: b-part, namespace: other}
 spec:
   hosts: [merged.example.com]
   gateways: [shop/plain-http]
-  http: [{match: [{uri: {prefix: /a}}], route: [{destination: {host: guest}}]}]
+  http: [{match: [{uri: {prefix: /a}}], route: [{destination: {host: guest, port: {number: 80}}}]}]

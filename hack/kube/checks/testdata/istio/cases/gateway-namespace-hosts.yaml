@@ -24,4 +24,4 @@ metadata: {name: gateway-namespace-hosts, namespace: other}
 spec:
   hosts: [b.example.org]
   gateways: [istio-system/shared]
-  http: [{route: [{destination: {host: guest}}]}]
+  http: [{route: [{destination: {host: guest, port: {number: 80}}}]}]

@@ -17,5 +17,5 @@ spec:
   gateways: [plain-http]
   http:
   - match: [{headers: {tracestate: {exact: a=1}}}]
-    route: [{destination: {host: guest.other.svc.cluster.local}}]
+    route: [{destination: {host: guest.other.svc.cluster.local, port: {number: 80}}}]
   - {route: [{destination: {host: web, port: {number: 80}}}]}

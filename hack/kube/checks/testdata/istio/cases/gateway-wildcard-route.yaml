@@ -18,7 +18,7 @@ metadata: {name: a-any, namespace: shop}
 spec:
   hosts: ['*']
   gateways: [plain-http]
-  http: [{route: [{destination: {host: guest.other.svc.cluster.local}}]}]
+  http: [{route: [{destination: {host: guest.other.svc.cluster.local, port: {number: 80}}}]}]
 ---
 apiVersion: networking.istio.io/v1
 kind: VirtualService

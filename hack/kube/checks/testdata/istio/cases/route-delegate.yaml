@@ -15,4 +15,4 @@ spec:
 apiVersion: networking.istio.io/v1
 kind: VirtualService
 metadata: {name: part, namespace: other}
-spec: {http: [{match: [{uri: {prefix: /a/b}}], route: [{destination: {host: guest}}]}]}
+spec: {http: [{match: [{uri: {prefix: /a/b}}], route: [{destination: {host: guest, port: {number: 80}}}]}]}

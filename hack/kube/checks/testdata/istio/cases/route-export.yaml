@@ -6,4 +6,7 @@ calls:
 apiVersion: networking.istio.io/v1
 kind: VirtualService
 metadata: {name: route-export, namespace: shop}
-spec: {hosts: [web], exportTo: [.], http: [{route: [{destination: {host: guest.other.svc.cluster.local}}]}]}
+spec:
+  hosts: [web]
+  exportTo: [.]
+  http: [{route: [{destination: {host: guest.other.svc.cluster.local, port: {number: 80}}}]}]

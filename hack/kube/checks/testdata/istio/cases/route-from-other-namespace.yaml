@@ -6,4 +6,6 @@ calls:
 apiVersion: networking.istio.io/v1
 kind: VirtualService
 metadata: {name: route-from-other-namespace, namespace: other}
-spec: {hosts: [web.shop.svc.cluster.local], http: [{route: [{destination: {host: guest}}]}]}
+spec:
+  hosts: [web.shop.svc.cluster.local]
+  http: [{route: [{destination: {host: guest, port: {number: 80}}}]}]

@@ -11,4 +11,7 @@ spec: {hosts: [web], http: [{route: [{destination: {host: web}}]}]}
 apiVersion: networking.istio.io/v1
 kind: VirtualService
 metadata: {name: b-private, namespace: other}
-spec: {hosts: [web.shop.svc.cluster.local], exportTo: [.], http: [{route: [{destination: {host: guest}}]}]}
+spec:
+  hosts: [web.shop.svc.cluster.local]
+  exportTo: [.]
+  http: [{route: [{destination: {host: guest, port: {number: 80}}}]}]

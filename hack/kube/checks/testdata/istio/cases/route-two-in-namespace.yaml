@@ -11,4 +11,6 @@ spec: {hosts: [web], http: [{match: [{uri: {prefix: /a}}], route: [{destination:
 apiVersion: networking.istio.io/v1
 kind: VirtualService
 metadata: {name: b-newer, namespace: shop}
-spec: {hosts: [web], http: [{route: [{destination: {host: guest.other.svc.cluster.local}}]}]}
+spec:
+  hosts: [web]
+  http: [{route: [{destination: {host: guest.other.svc.cluster.local, port: {number: 80}}}]}]

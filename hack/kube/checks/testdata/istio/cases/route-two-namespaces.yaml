@@ -11,4 +11,6 @@ spec: {hosts: [web], http: [{route: [{destination: {host: web}}]}]}
 apiVersion: networking.istio.io/v1
 kind: VirtualService
 metadata: {name: b-client, namespace: other}
-spec: {hosts: [web.shop.svc.cluster.local], http: [{route: [{destination: {host: guest}}]}]}
+spec:
+  hosts: [web.shop.svc.cluster.local]
+  http: [{route: [{destination: {host: guest, port: {number: 80}}}]}]

@@ -11,4 +11,6 @@ spec: {type: ExternalName, externalName: web.shop.svc.cluster.local, ports: [{na
 apiVersion: networking.istio.io/v1
 kind: VirtualService
 metadata: {name: service-alias-as-host, namespace: shop}
-spec: {hosts: [alias], http: [{route: [{destination: {host: guest.other.svc.cluster.local}}]}]}
+spec:
+  hosts: [alias]
+  http: [{route: [{destination: {host: guest.other.svc.cluster.local, port: {number: 80}}}]}]

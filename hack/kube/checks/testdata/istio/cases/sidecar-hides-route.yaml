@@ -10,4 +10,6 @@ spec: {egress: [{hosts: [./*]}]}
 apiVersion: networking.istio.io/v1
 kind: VirtualService
 metadata: {name: sidecar-hides-route, namespace: other}
-spec: {hosts: [web.shop.svc.cluster.local], http: [{route: [{destination: {host: guest}}]}]}
+spec:
+  hosts: [web.shop.svc.cluster.local]
+  http: [{route: [{destination: {host: guest, port: {number: 80}}}]}]

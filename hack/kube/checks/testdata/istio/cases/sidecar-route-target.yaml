@@ -11,4 +11,6 @@ spec: {outboundTrafficPolicy: {mode: REGISTRY_ONLY}, egress: [{hosts: [./*]}]}
 apiVersion: networking.istio.io/v1
 kind: VirtualService
 metadata: {name: sidecar-route-target, namespace: shop}
-spec: {hosts: [web], http: [{route: [{destination: {host: guest.other.svc.cluster.local}}]}]}
+spec:
+  hosts: [web]
+  http: [{route: [{destination: {host: guest.other.svc.cluster.local, port: {number: 80}}}]}]
