@@ -4,6 +4,7 @@ import (
 	"context"
 	"crypto/x509"
 	"fmt"
+	"regexp"
 	"slices"
 	"time"
 
@@ -18,6 +19,9 @@ import (
 
 // IstioRoots are the roots in each member's setting trustIstio. Members that did not respond are missing.
 type IstioRoots map[mesh.ClusterName][]*x509.Certificate
+
+// istiosName matches the subjects that istiod and Istio's tools give a root CA by default.
+var istiosName = regexp.MustCompile(`(?i)istio|cluster\.local`)
 
 // CheckImport returns an error if importing certs would harm a move from Istio, or replace a corporate certificate for one.
 // It leaves all other errors to [Certifier.Import].
@@ -69,12 +73,13 @@ func (c *Certifier) checkChange(ctx context.Context, d *document.Sealed, root *d
 // objection returns why next, which may be nil, must not take the place of other CAs' chains.
 func (r IstioRoots) objection(members []mesh.ClusterName, replaced []crosscert.Chain, next crosscert.Chain, now time.Time) error {
 	var harmed, silent []string
-	wasIstios, isIstios := false, false
+	wasIstios, isIstios, moving := false, false, false
 	for _, member := range members {
 		roots, responded := r[member]
 		before := slices.ContainsFunc(replaced, func(c crosscert.Chain) bool { return c.LeadsTo(roots, now) })
 		after := next.LeadsTo(roots, now)
 		wasIstios, isIstios = wasIstios || before, isIstios || after
+		moving = moving || len(roots) > 0
 		if !responded {
 			silent = append(silent, string(member))
 		} else if before && !after {
@@ -89,7 +94,7 @@ func (r IstioRoots) objection(members []mesh.ClusterName, replaced []crosscert.C
 	case isIstios && !wasIstios:
 		return hint.Wrap(fmt.Errorf("the certificate from Istio's CA would replace the one from %q", present),
 			"add the root CA to caCertificates in Istio's meshConfig instead; pass --force if no client needs the present certificate")
-	case len(silent) > 0:
+	case len(silent) > 0 && (moving || istiosName.MatchString(present)): // without Istio, an absent member delays nothing
 		return hint.Wrap(fmt.Errorf("no response from %s, where Istio's proxies may need the root CA's certificate", several.Of(silent, listed)),
 			"try again, or pass --force if no move from Istio is under way there")
 	}
