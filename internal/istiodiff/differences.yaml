@@ -411,6 +411,15 @@
   fix: allow the clients that only listen
   signs:
   - {kind: AuthorizationPolicy}
+- id: auto-passthrough
+  effect: depends
+  text: >-
+    Our gateways do not serve a server with AUTO_PASSTHROUGH. It stays with Istio's east-west gateway until Istio is removed.
+  reason: East-west gateways serve only exported services.
+  fix: export the services
+  uncompared: it needs a second cluster
+  signs:
+  - {kind: Gateway, field: spec.servers.tls.mode, value: ^AUTO_PASSTHROUGH$}
 - id: load-balancing
   effect: changes
   text: >-

@@ -198,8 +198,8 @@ func TestMigrateChecksWhatSurroundsTheMesh(t *testing.T) {
 		"Istio's metrics": {monitor("http-envoy-prom"), "", "PodMonitor shop/m"},
 		"other metrics":   {monitor("web"), "", ""},
 		"Linkerd":         {manifest("policy.linkerd.io/v1beta3 Server", "shop/a", "", ""), "shop", "Linkerd"},
-		"a stale route": {headless("http") + istioObject("networking", "VirtualService", "shop", "a",
-			"{hosts: [a], http: [{route: [{destination: {host: gone}}]}]}"), "", "gone"},
+		"a stale route": {strings.Replace(headless("http"), "None", "10.96.0.9", 1) +
+			istioObject("networking", "VirtualService", "shop", "a", "{hosts: [a], http: [{route: [{destination: {host: gone}}]}]}"), "", "gone"},
 	})
 }
 
