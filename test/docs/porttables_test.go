@@ -104,6 +104,7 @@ var portTables = []struct {
 		{"topology.kubernetes.io/zone", "Node", "The zone of the node's pods. Subsets and `failoverPriority` can select by it."},
 		{"topology.kubernetes.io/region", "implicit", "For subsets and `failoverPriority`: the `--region` of the endpoint's cluster."},
 		{"topology.istio.io/cluster topology.istio.io/network", "implicit", "For subsets and `failoverPriority`: the name of the endpoint's cluster."},
+		{"networking.istio.io/gatewayPort topology.istio.io/controlPlaneClusters", "none", "Only `isthmus migrate` reads them: the port of Istio's east-west gateway, and the sign of a remote istiod."},
 	}},
 	{"## Internal labels and annotations\n\nIsthmus, Kubernetes or kubectl manage these. Do not change them.", "Name | On | Purpose", [][3]string{
 		{"sidecar.istio.io/status", "Pod", "Marks an injected pod for Kiali."},

@@ -160,7 +160,8 @@ func (g *group) findStage() {
 		recorded = recorded && subset(names, texts(list(m.spec, settings.MeshClusters.Field)))
 		for _, name := range slices.Sorted(maps.Keys(stringsAt(m.spec, settings.IstioGateways.Field))) {
 			if !slices.Contains(names, name) {
-				m.blockAll(codeSpans, settingsID, "the plan lacks the cluster "+name+" of "+settings.IstioGateways.Field, passAllContexts)
+				m.blockAll(codeSpans, settingsID, "the plan lacks the cluster "+name+" of "+settings.IstioGateways.Field,
+					"add its context to --contexts; if it has left Istio's mesh, remove its entry")
 			}
 		}
 		if m.input.SecretsErr != nil {

@@ -85,8 +85,8 @@ func (m *member) offlineCertifyStep() {
 		return
 	}
 	const root = `"${ISTIO_ROOT_CERT:?}"`
-	step := m.step(stepCertify, "Have Istio's root CA certify the Isthmus root CA. First set ISTIO_ROOT_CERT and ISTIO_ROOT_KEY to its files, "+
-		"or run openssl where the key is.",
+	step := m.step(stepCertify, "Have Istio's root CA certify the Isthmus root CA. "+
+		"First set ISTIO_ROOT_CERT and ISTIO_ROOT_KEY to its files, or run openssl where the key is.",
 		m.atAuthority("trust", "root", "csr")+" >isthmus-root.csr",
 		"openssl x509 -req -in isthmus-root.csr -CA "+root+` -CAkey "${ISTIO_ROOT_KEY:?}" -copy_extensions copy -days 365 -out isthmus-root.crt`,
 		m.atAuthority("trust", "root", "import", "-f", "isthmus-root.crt")+" -f "+root)
