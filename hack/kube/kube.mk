@@ -75,7 +75,10 @@ istio-files:
 
 test-istio: istio-files kube-build build ## compare with the real Istio in the directory ISTIO, and move from it (root)
 	$(ISTIO_CHECKS) -clusters 2 -run '^TestRealIstioComparison$$' -combinations $(COMBINATIONS)
-	$(ISTIO_CHECKS) -clusters 2 -run '^TestRealIstio' -skip '^TestRealIstioComparison$$'
+	$(ISTIO_CHECKS) -clusters 1 -run '^TestRealIstioMove$$'
+	$(ISTIO_CHECKS) -clusters 1 -run '^TestRealIstioMoveBack$$'
+	$(ISTIO_CHECKS) -clusters 2 -run '^TestRealIstioPrimaries$$' -skip '/west'
+	$(ISTIO_CHECKS) -clusters 2 -run '^TestRealIstioPrimaries$$' -skip '/east'
 
 SOAK ?= 1h
 

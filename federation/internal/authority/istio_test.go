@@ -47,7 +47,11 @@ func TestCertificateThatIstioNeedsIsKept(t *testing.T) {
 	if err := c.certifier.CheckImport(t.Context(), issue(first)); err != nil {
 		t.Errorf("a renewal needs the members' responses: %v", err)
 	}
+	if err := c.certifier.CheckImport(t.Context(), other); err != nil {
+		t.Errorf("a change of the corporate CA needs the members' responses: %v", err)
+	}
+	c.certify(openssltest.NewRoot(t, "Istio", openssltest.RSA))
 	if err := c.certifier.CheckImport(t.Context(), other); err == nil {
-		t.Error("another CA's certificate passes without the members' responses")
+		t.Error("Istio's certificate is replaced without the members' responses")
 	}
 }
