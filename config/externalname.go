@@ -18,9 +18,10 @@ func (m *maker) externalName(spec *corev1.ServiceSpec) any {
 			"use a lower-case name, such as reviews.shop.svc.cluster.local")
 		return nil
 	}
-	out := &mesh.Bypassed{Why: "has type ExternalName", ExternalName: mesh.Host(target), ExportTo: m.annotatedExportTo()}
+	out := &mesh.Bypassed{Why: "has type ExternalName", ExternalName: mesh.Host(target)}
+	out.Declared = &mesh.Service{ExportTo: m.annotatedExportTo()}
 	if len(spec.Ports) <= maxPorts && slices.ContainsFunc(spec.Ports, isTCPPort) {
-		out.Ports, _ = m.ports(spec.Ports)
+		out.Declared.Ports, _ = m.ports(spec.Ports)
 	}
 	return out
 }

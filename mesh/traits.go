@@ -147,8 +147,8 @@ type Bypassed struct {
 	Why string
 	// Address is its IPv4 cluster IP, if it has one.
 	Address netip.Addr
-	// ExternalName is the host of which a Service of that type is an alias. Ports and ExportTo are then as in [Service].
-	ExternalName Host     `json:",omitempty"`
-	Ports        []Port   `json:",omitempty"`
-	ExportTo     []string `json:",omitempty"`
+	// ExternalName is the host of which a Service of that type is an alias.
+	ExternalName Host `json:",omitempty"`
+	// Declared has an alias's Ports and ExportTo. It is a pointer, because Bypassed is comparable.
+	Declared *Service `json:",omitempty"`
 }

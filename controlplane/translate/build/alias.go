@@ -58,7 +58,7 @@ func routesOnlyHost(s *world.Snapshot, self translate.Self, host mesh.Host) *tra
 		h.VIP = s.VIP(host)
 	}
 	if alias != nil {
-		service.Ports, service.ExportTo = alias.Ports, alias.ExportTo
+		service.Ports, service.ExportTo = alias.Declared.Ports, alias.Declared.ExportTo
 		h.AliasOf, h.Audience = s.Aliases.Resolve(host), s.Mesh.Defaults().Audience(service.Name.Namespace, service)
 		if !s.OnKubernetes() { // no other DNS server knows the name
 			h.Alias = s.VIP(h.AliasOf)
