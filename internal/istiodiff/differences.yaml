@@ -350,10 +350,11 @@
   fix: update the applications that read the header
   signs:
   - {kind: Service}
-- id: headless-forwarded-proto
+- id: headless-headers
   effect: depends
   text: >-
-    At a headless Service's pod, a request from a sidecar has x-forwarded-proto: https, unless the client sets that header.
+    At a headless Service's pod, a request from a sidecar has x-forwarded-proto: https, unless the client sets that header. On a
+    port that declares no protocol it gets no headers of the mesh, unless a policy allows only HTTP.
   reason: Only the server's sidecar reads the request, and it sees TLS.
   fix: use a Service that has a cluster IP
   signs:

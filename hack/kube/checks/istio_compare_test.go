@@ -73,6 +73,11 @@ func compareCombination(t *testing.T, theirs *istioSide, ours *ourSide, c istioC
 	var problems []string
 	settle(t, func() ([]string, []string) {
 		want, got := sendTheirs(), sendOurs()
+		for i := range got {
+			if want[i] == "closed" && slices.Contains(ours.detected, "blocked-response") && (got[i] == "502" || got[i] == "200 <grpc-status=14") {
+				got[i] = want[i] // both block the call
+			}
+		}
 		if problems = ours.judge(c, want, got); len(warned) > 0 {
 			return nil, nil
 		}
