@@ -1,6 +1,7 @@
 package istiodiff
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strings"
@@ -11,7 +12,7 @@ import (
 // check is a sign that needs several fields or objects.
 type check struct {
 	kind string
-	// about completes "A KIND that" in the manual.
+	// about completes "any KIND that" in the manual.
 	about string
 	holds func(*index, Object) bool
 }
@@ -24,6 +25,7 @@ var checks = map[string]check{
 	"namesHeadlessServer":    {"DestinationRule", "has subjectAltNames for a headless Service", (*index).namesHeadlessServer},
 	"portOmitsDisable":       {"DestinationRule", "has the mode DISABLE, and a port without tls", (*index).portOmitsDisable},
 	"originatesWithoutSNI":   {"DestinationRule", "originates TLS to a Service without sni", (*index).originatesWithoutSNI},
+	"addsAuthorizer":         {"AuthorizationPolicy", "names a second provider in its namespace", (*index).addsAuthorizer},
 	"takesTCPPort":           {"ServiceEntry", "has a TCP port and no addresses", (*index).takesTCPPort},
 	"entryUnderRegistryOnly": {"ServiceEntry", "is the first with HTTP or TLS ports under REGISTRY_ONLY", (*index).entryUnderRegistryOnly},
 }
@@ -41,6 +43,8 @@ type index struct {
 	scopes       int
 	listing      map[string]int
 	registryOnly bool
+	// providers has the first external authorizer of each namespace.
+	providers map[string]string
 	// namedEntry is the first ServiceEntry that clients select by Host or SNI.
 	namedEntry string
 }
@@ -48,7 +52,7 @@ type index struct {
 func newIndex(objects []Object) *index {
 	x := &index{
 		root: "istio-system", headless: map[mesh.Host]bool{}, routers: map[mesh.Host]map[string]bool{}, listing: map[string]int{},
-		targets: map[mesh.Host]mesh.Host{}, routed: map[mesh.Host]bool{},
+		targets: map[mesh.Host]mesh.Host{}, routed: map[mesh.Host]bool{}, providers: map[string]string{},
 	}
 	for _, o := range objects {
 		switch o.Kind {
@@ -63,6 +67,10 @@ func newIndex(objects []Object) *index {
 		case "ServiceEntry":
 			if x.namedEntry == "" && o.has("spec.ports.protocol", "HTTP", "HTTPS", "HTTP2", "GRPC", "TLS") {
 				x.namedEntry = o.id()
+			}
+		case "AuthorizationPolicy":
+			for _, name := range o.texts("spec.provider.name") {
+				x.providers[o.Namespace] = cmp.Or(x.providers[o.Namespace], name)
 			}
 		case "Sidecar":
 			x.addScope(o)
@@ -134,6 +142,12 @@ func (x *index) originatesWithoutSNI(o Object) bool {
 	lacksSNI := func(tls string) bool { return o.has(tls+".mode", "SIMPLE", "MUTUAL") && len(o.texts(tls+".sni")) == 0 }
 	return slices.ContainsFunc(o.texts("spec.host"), toService) &&
 		(lacksSNI("spec.trafficPolicy.tls") || lacksSNI("spec.trafficPolicy.portLevelSettings.tls"))
+}
+
+func (x *index) addsAuthorizer(o Object) bool {
+	return slices.ContainsFunc(o.texts("spec.provider.name"), func(name string) bool {
+		return name != x.providers[o.Namespace] || name != cmp.Or(x.providers[x.root], name)
+	})
 }
 
 func (x *index) takesTCPPort(o Object) bool {

@@ -151,6 +151,13 @@
   fix: use a Service that has a cluster IP
   signs:
   - {check: namesHeadlessServer}
+- id: several-authorizers
+  effect: may-open
+  text: A workload can have CUSTOM policies with different providers. Istio denies all that those policies match.
+  reason: Each policy asks its own provider.
+  fix: if the policies select the same workload, check that its requests are meant to be served
+  signs:
+  - {check: addsAuthorizer}
 - id: shadowed-at-gateway
   effect: may-break
   text: A namespace's routes through its own Gateway take precedence over other namespaces' routes, even a catch-all route.

@@ -99,7 +99,7 @@ func tableRow(t *testing.T, row Row) string {
 	for _, s := range row.Signs {
 		switch c, known := checks[s.Check]; {
 		case known:
-			signs = append(signs, "a "+c.kind+" that "+c.about)
+			signs = append(signs, "any "+c.kind+" that "+c.about)
 		case slices.ContainsFunc(mesh.Codes(), func(c mesh.Code) bool { return c.ID == s.Code }):
 			signs = append(signs, fmt.Sprintf("[%s](findings.md#%s)", s.Code, strings.ToLower(s.Code)))
 		case s.Check != "" || s.Code != "":
