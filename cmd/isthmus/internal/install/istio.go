@@ -49,11 +49,14 @@ func moveHasEnded(ctx context.Context, g *cli.Globals, platform client.Platform)
 	left := false
 	err := platform.List(ctx, "pods", func(_ string, object []byte) {
 		var pod struct {
-			Metadata struct{ Annotations map[string]string }
-			Status   struct{ Phase string }
+			Metadata struct {
+				Annotations       map[string]string
+				DeletionTimestamp string // a rollout ends before its old pods do
+			}
+			Status struct{ Phase string }
 		}
 		unreadable := json.Unmarshal(object, &pod) != nil
-		finished := pod.Status.Phase == "Succeeded" || pod.Status.Phase == "Failed"
+		finished := pod.Status.Phase == "Succeeded" || pod.Status.Phase == "Failed" || pod.Metadata.DeletionTimestamp != ""
 		left = left || unreadable || !finished && strings.Contains(pod.Metadata.Annotations["sidecar.istio.io/status"], "istio-proxy")
 	})
 	return err == nil && !left
