@@ -21,6 +21,11 @@ cases:
   authorizer-tcp:
     "client tcp://web:7000":
       "connected pod=web:7000"
+  authorizer-two:
+    "client http://web/a x-pass:yes":
+      "403"
+    "client http://web/c":
+      "200 pod=web:8080 mtls=shop/client host=web path=/c >x-forwarded-proto=http"
   authorizer-unknown:
     "client http://web/a":
       "403"
