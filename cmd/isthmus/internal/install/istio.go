@@ -53,11 +53,11 @@ func moveHasEnded(ctx context.Context, g *cli.Globals, platform client.Platform)
 				Annotations       map[string]string
 				DeletionTimestamp string // a rollout ends before its old pods do
 			}
-			Status struct{ Phase string }
+			Spec struct{ RestartPolicy string } // List omits the status, so no Job counts, finished or not
 		}
 		unreadable := json.Unmarshal(object, &pod) != nil
-		finished := pod.Status.Phase == "Succeeded" || pod.Status.Phase == "Failed" || pod.Metadata.DeletionTimestamp != ""
-		left = left || unreadable || !finished && strings.Contains(pod.Metadata.Annotations["sidecar.istio.io/status"], "istio-proxy")
+		ends := pod.Spec.RestartPolicy == "Never" || pod.Spec.RestartPolicy == "OnFailure" || pod.Metadata.DeletionTimestamp != ""
+		left = left || unreadable || !ends && strings.Contains(pod.Metadata.Annotations["sidecar.istio.io/status"], "istio-proxy")
 	})
 	return err == nil && !left
 }

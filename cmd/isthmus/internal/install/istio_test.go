@@ -79,12 +79,12 @@ func TestInstallCopiesNoMembersAlias(t *testing.T) {
 
 type platformWithPod struct {
 	platformWithIstio
-	proxy, phase string
+	proxy, restart string
 }
 
 func (p platformWithPod) List(_ context.Context, _ string, visit func(string, []byte)) error {
-	visit("Pod a/b", fmt.Appendf(nil, `{"metadata": {"annotations": {"sidecar.istio.io/status": %q}}, "status": {"phase": %q}}`,
-		`{"containers":["`+p.proxy+`"]}`, p.phase))
+	visit("Pod a/b", fmt.Appendf(nil, `{"metadata": {"annotations": {"sidecar.istio.io/status": %q}}, "spec": {"restartPolicy": %q}}`,
+		`{"containers":["`+p.proxy+`"]}`, p.restart))
 	return nil
 }
 
@@ -101,19 +101,19 @@ func TestInjectorsOverlapOnlyAfterAMove(t *testing.T) {
 	trusting := fmt.Sprintf(`{"spec": {"trustIstio": {"cluster.local": [%q]}}}`,
 		pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: der}))
 	for name, c := range map[string]struct {
-		settings, proxy, phase string
-		accepted               bool
+		settings, proxy, restart string
+		accepted                 bool
 	}{
-		"moved":        {trusting, "isthmus-proxy", "Running", true},
-		"finished Job": {trusting, "istio-proxy", "Succeeded", true},
-		"moving":       {trusting, "istio-proxy", "Running", false},
-		"no move":      {"{}", "isthmus-proxy", "Running", false},
+		"moved":        {trusting, "isthmus-proxy", "Always", true},
+		"finished Job": {trusting, "istio-proxy", "Never", true},
+		"moving":       {trusting, "istio-proxy", "Always", false},
+		"no move":      {"{}", "isthmus-proxy", "Always", false},
 	} {
 		p := platformWithIstio{
 			&platform{checks: []*admin.Check{{Id: "injectors", Status: "fail", Message: "another injector"}}},
 			istioinstall.Configuration{Installed: true, Settings: []byte(c.settings)},
 		}
-		_, errs, code := run(t, platformWithPod{p, c.proxy, c.phase}, "install")
+		_, errs, code := run(t, platformWithPod{p, c.proxy, c.restart}, "install")
 		if (code == 0) != c.accepted || !strings.Contains(errs, "another injector") {
 			t.Errorf("%s: exit %d: %s", name, code, errs)
 		}
