@@ -18,6 +18,7 @@ import (
 	"google.golang.org/protobuf/types/known/anypb"
 
 	"isthmus.dev/isthmus/internal/flowcontrol"
+	"isthmus.dev/isthmus/internal/xdsname"
 	"isthmus.dev/isthmus/mesh"
 	"isthmus.dev/isthmus/rule"
 	"isthmus.dev/isthmus/rule/resilience"
@@ -141,7 +142,7 @@ func (p *appPort) name(protocol mesh.Protocol) string {
 	if protocol == mesh.HTTP {
 		return InboundName(p.number)
 	}
-	return fmt.Sprintf("inbound|%d|%s|", p.number, protocol)
+	return fmt.Sprintf(xdsname.InboundPrefix+"%d|%s|", p.number, protocol)
 }
 
 // http returns the Services whose clients can send requests.

@@ -9,6 +9,7 @@ import (
 	listenerv3 "github.com/envoyproxy/go-control-plane/envoy/config/listener/v3"
 
 	"isthmus.dev/isthmus/controlplane/internal/edgeproxy"
+	"isthmus.dev/isthmus/internal/xdsname"
 	"isthmus.dev/isthmus/mesh"
 	"isthmus.dev/isthmus/rule"
 	"isthmus.dev/isthmus/rule/resilience"
@@ -51,7 +52,7 @@ func EdgeImport(h *Host, ports mesh.EdgePorts) Resources {
 			remote.writeTLS(l, opaque, servers, false, opaqueOffer(p))
 		}))
 		out[xds.EndpointType] = append(out[xds.EndpointType], d.Endpoints("")[0]...)
-		listener := fmt.Sprint("edge_", at)
+		listener := fmt.Sprint(xdsname.EdgePrefix, at)
 		out.add(xds.ListenerType, listener, &listenerv3.Listener{
 			Name: listener, StatPrefix: mesh.OutboundListeners, Address: socketAddress("0.0.0.0", at),
 			TrafficDirection: corev3.TrafficDirection_OUTBOUND, TcpKeepalive: resilience.TCPKeepalive(),

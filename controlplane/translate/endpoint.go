@@ -11,6 +11,7 @@ import (
 
 	"isthmus.dev/isthmus/controlplane/internal/eligibility"
 	"isthmus.dev/isthmus/controlplane/internal/istiopeers"
+	"isthmus.dev/isthmus/internal/xdsname"
 	"isthmus.dev/isthmus/mesh"
 	"isthmus.dev/isthmus/mesh/traffic"
 	"isthmus.dev/isthmus/rule"
@@ -273,13 +274,13 @@ func peerFacts(peer string) rule.Fragment {
 }
 
 // clearKey is the key of the transport socket for endpoints without a sidecar, and inTheClear the fact that chooses it.
-const clearKey = "clear"
+const clearKey = xdsname.PlaintextKey
 
 var inTheClear = rule.Encode(&endpointv3.LbEndpoint{Metadata: metadata(socketMatch, map[string]string{clearKey: "yes"})})
 
 // carriesOpaque marks the slots that TCP connections use. The agent leads those past the internal listener, which loses resets
 // and some closes (proxy/internal/loopback). Agents of earlier releases ignore the mark.
-var carriesOpaque = rule.Encode(&endpointv3.LbEndpoint{Metadata: metadata("isthmus.opaque", nil)})
+var carriesOpaque = rule.Encode(&endpointv3.LbEndpoint{Metadata: metadata(xdsname.OpaqueKey, nil)})
 
 // PeerOf is whom calls to an endpoint are counted for; the zero value if it does not say it.
 func PeerOf(e *endpointv3.LbEndpoint) traffic.Party {

@@ -6,14 +6,15 @@ import (
 	"strconv"
 	"strings"
 
+	"isthmus.dev/isthmus/internal/xdsname"
 	"isthmus.dev/isthmus/mesh"
 )
 
 // Names of resources that exist once a proxy.
 const (
-	OutboundListener = "outbound" // every redirected connection begins here
+	OutboundListener = xdsname.OutboundListener // every redirected connection begins here
 	inboundListener  = mesh.InboundListener
-	gatewayListener  = "gateway"
+	gatewayListener  = xdsname.GatewayListener
 	Passthrough      = "PassthroughCluster" // the original destination, outside of the mesh
 	BlackHole        = "BlackHoleCluster"   // nobody
 	Dialled          = "dialled"            // the original destination, by mTLS
@@ -22,7 +23,7 @@ const (
 
 // ClusterName is the Envoy cluster of a host's port and subset, in Istio's form.
 func ClusterName(port uint32, subset string, h mesh.Host) string {
-	return "outbound|" + strconv.FormatUint(uint64(port), 10) + "|" + subset + "|" + string(h)
+	return xdsname.OutboundPrefix + strconv.FormatUint(uint64(port), 10) + "|" + subset + "|" + string(h)
 }
 
 // ClusterParts undoes ClusterName, and omits the fallbacks of a subset; ok is false for a name of any other Envoy cluster.
@@ -36,10 +37,12 @@ func ClusterParts(name string) (port uint32, subset string, host mesh.Host, ok b
 }
 
 // PartName is the Envoy cluster of what one cluster has of a host, where the Envoy cluster of that name is in parts.
-func PartName(name string, c mesh.ClusterName) string { return name + "@" + string(c) }
+func PartName(name string, c mesh.ClusterName) string {
+	return name + xdsname.PartSeparator + string(c)
+}
 
 // InboundName is the Envoy cluster and the route configuration of an application's port.
-func InboundName(port uint32) string { return fmt.Sprintf("inbound|%d||", port) }
+func InboundName(port uint32) string { return fmt.Sprintf(xdsname.InboundPrefix+"%d||", port) }
 
 // RouteName is the route configuration of a host's port.
 func RouteName(h mesh.Host, port uint32) string {
@@ -50,10 +53,10 @@ func RouteName(h mesh.Host, port uint32) string {
 func ListenerName(vip netip.Addr, port uint32) string { return fmt.Sprintf("%s_%d", vip, port) }
 
 // EgressName is the internal listener towards another cluster.
-func EgressName(c mesh.ClusterName) string { return "egress_" + string(c) }
+func EgressName(c mesh.ClusterName) string { return xdsname.EgressPrefix + string(c) }
 
 // GatewayClusterName is the Envoy cluster of another cluster's gateways.
-func GatewayClusterName(c mesh.ClusterName) string { return "gateway|" + string(c) }
+func GatewayClusterName(c mesh.ClusterName) string { return xdsname.GatewayPrefix + string(c) }
 
 // SlotEndpoint is the endpoint id of a slot. A new generation is another endpoint: Envoy opens a new connection for
 // it and drains the old one. So is a slot of several pods of which one is ready no more, or again: the connection may be to that pod.

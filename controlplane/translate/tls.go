@@ -12,6 +12,7 @@ import (
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/types/known/anypb"
 
+	"isthmus.dev/isthmus/internal/xdsname"
 	"isthmus.dev/isthmus/mesh"
 	"isthmus.dev/isthmus/rule"
 	"isthmus.dev/isthmus/xds"
@@ -26,7 +27,7 @@ const (
 	RootSecret = "ROOTCA"
 	// AnchorSecret is the anchor alone. Envoy joins the SAN matchers of a secret with those of the context that refers
 	// to it by OR, so a context that names exact identities must not refer to RootSecret. Agents verify the control plane by it.
-	AnchorSecret = "ANCHOR"
+	AnchorSecret = xdsname.AnchorSecret
 	// LinkedSecret is the anchor with those of links and of Istio, where there are any. Only the server side of an application's port refers
 	// to it: nothing else has to do with them.
 	LinkedSecret = "LINKED"

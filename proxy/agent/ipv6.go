@@ -2,6 +2,7 @@ package agent
 
 import (
 	"isthmus.dev/isthmus/internal/ipv6gate"
+	"isthmus.dev/isthmus/internal/xdsname"
 	"isthmus.dev/isthmus/proxy/redirect"
 	"isthmus.dev/isthmus/xds"
 )
@@ -15,7 +16,7 @@ func wireIPv6(cfg Config) (update func(xds.State), captured func() error) {
 	gate := &ipv6gate.Gate{Port: redirect.DefaultOutboundPort + cfg.PortOffset}
 	version := ""
 	update = func(state xds.State) {
-		if r, _ := state.Get(xds.ListenerType, "outbound"); r.Version != version {
+		if r, _ := state.Get(xds.ListenerType, xdsname.OutboundListener); r.Version != version {
 			version = r.Version
 			gate.Update(r.Body)
 		}

@@ -12,12 +12,10 @@ import (
 	"google.golang.org/protobuf/types/known/anypb"
 	"google.golang.org/protobuf/types/known/wrapperspb"
 
+	"isthmus.dev/isthmus/internal/xdsname"
 	"isthmus.dev/isthmus/mesh"
 	"isthmus.dev/isthmus/xds"
 )
-
-// inboundPrefix starts the names of the application's Envoy clusters. The port follows.
-const inboundPrefix = "inbound|"
 
 // noChain names no filter chain, so Envoy closes the connections for which the matcher selects it.
 const noChain = "application-down"
@@ -43,7 +41,7 @@ func (o *overlay) ports(state xds.State) (_ ports, changed bool) {
 	}
 	found := ports{}
 	for r := range state.All(xds.ClusterType) {
-		name, inbound := strings.CutPrefix(r.Name, inboundPrefix)
+		name, inbound := strings.CutPrefix(r.Name, xdsname.InboundPrefix)
 		if !inbound {
 			continue
 		}

@@ -8,6 +8,7 @@ import (
 	"strconv"
 	"strings"
 
+	"isthmus.dev/isthmus/internal/xdsname"
 	"isthmus.dev/isthmus/mesh"
 )
 
@@ -83,7 +84,7 @@ func (l *Load) add(kind, owner, measure string, value int64) {
 	case "cluster.upstream_cx_total":
 		l.Arrived -= value
 	case "tcp.downstream_cx_rx_bytes_total", "tcp.downstream_cx_tx_bytes_total":
-		if !strings.HasPrefix(owner, "egress_") { // pooled connections to other clusters carry HTTP/2 keepalives
+		if !strings.HasPrefix(owner, xdsname.EgressPrefix) { // pooled connections to other clusters carry HTTP/2 keepalives
 			l.Bytes += value
 		}
 	}

@@ -8,17 +8,15 @@ import (
 
 	endpointv3 "github.com/envoyproxy/go-control-plane/envoy/config/endpoint/v3"
 
+	"isthmus.dev/isthmus/internal/xdsname"
 	"isthmus.dev/isthmus/xds"
 )
-
-// gatewayPrefix starts the name that controlplane/translate gives the Envoy cluster of a member's gateways.
-const gatewayPrefix = "gateway|"
 
 // followGateways updates a.gateways, and reports whether they changed.
 func (a *Adapter) followGateways(state xds.State) (differ bool) {
 	changed, removed := xds.Diff(a.last, state, xds.EndpointType)
 	for _, name := range slices.Concat(changed, removed) {
-		if !strings.HasPrefix(name, gatewayPrefix) {
+		if !strings.HasPrefix(name, xdsname.GatewayPrefix) {
 			continue
 		}
 		_, had := a.gateways[name]
@@ -53,7 +51,7 @@ func (a *Adapter) checkRoutes() {
 		cutOff = true
 		if pruned[name].Version != a.pruned[name].Version {
 			a.log.Warn("cluster has only IPv6 gateway addresses, and this proxy has no route to them",
-				"cluster", strings.TrimPrefix(name, gatewayPrefix))
+				"cluster", strings.TrimPrefix(name, xdsname.GatewayPrefix))
 		}
 	}
 	usable := !cutOff && (routed || a.network.hasAddress())

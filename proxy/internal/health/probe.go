@@ -20,6 +20,7 @@ import (
 	clusterv3 "github.com/envoyproxy/go-control-plane/envoy/config/cluster/v3"
 	httpv3 "github.com/envoyproxy/go-control-plane/envoy/extensions/upstreams/http/v3"
 
+	"isthmus.dev/isthmus/internal/xdsname"
 	"isthmus.dev/isthmus/mesh"
 	"isthmus.dev/isthmus/proxy/internal/envoy"
 	"isthmus.dev/isthmus/xds"
@@ -31,9 +32,6 @@ const probeTimeout = 500 * time.Millisecond
 // busyProbeTimeout replaces it while other requests succeed. A health check often reports a lost database only after a timeout
 // of its own.
 const busyProbeTimeout = time.Minute
-
-// inboundPrefix starts the names of the clusters that are the application.
-const inboundPrefix = "inbound|"
 
 // app is one port of the application.
 type app struct {
@@ -48,7 +46,7 @@ type app struct {
 func appsOf(state xds.State) []app {
 	var out []app
 	for r := range state.All(xds.ClusterType) {
-		if !strings.HasPrefix(r.Name, inboundPrefix) {
+		if !strings.HasPrefix(r.Name, xdsname.InboundPrefix) {
 			continue
 		}
 		var c clusterv3.Cluster
@@ -210,7 +208,7 @@ func outcomeOf(err error) outcome {
 // readTraffic reads what Envoy counted of the application's ports: by the page of clusters, whose filter leaves out all others
 // at once. That of statistics looks at each statistic of every service, 30 ms of Envoy's time at 1,000 services.
 func readTraffic(ctx context.Context, admin *envoy.Admin, apps []app) (map[uint16]usage, error) {
-	text, err := admin.Text(ctx, http.MethodGet, "/clusters?format=json&filter="+url.QueryEscape("^"+regexp.QuoteMeta(inboundPrefix)))
+	text, err := admin.Text(ctx, http.MethodGet, "/clusters?format=json&filter="+url.QueryEscape("^"+regexp.QuoteMeta(xdsname.InboundPrefix)))
 	if err != nil {
 		return nil, err
 	}

@@ -25,16 +25,9 @@ import (
 	"google.golang.org/protobuf/types/known/durationpb"
 	"google.golang.org/protobuf/types/known/wrapperspb"
 
+	"isthmus.dev/isthmus/internal/xdsname"
 	"isthmus.dev/isthmus/mesh"
 	"isthmus.dev/isthmus/xds"
-)
-
-// Names from controlplane/translate, which the agent does not link.
-const (
-	// egressPrefix starts the name of the internal listener for a member's gateways.
-	egressPrefix = "egress_"
-	// opaqueKey is in the metadata of the slots that TCP connections use.
-	opaqueKey = "isthmus.opaque"
 )
 
 const (
@@ -96,7 +89,7 @@ func (e *Egress) Apply(state xds.State) xds.State {
 		_, had := e.assignments[name]
 		delete(e.assignments, name)
 		r, _ := state.Get(xds.EndpointType, name)
-		marked := bytes.Contains(r.Body.GetValue(), []byte(opaqueKey))
+		marked := bytes.Contains(r.Body.GetValue(), []byte(xdsname.OpaqueKey))
 		if marked {
 			e.assignments[name] = e.redirect(r)
 		}
@@ -121,7 +114,7 @@ func (e *Egress) Apply(state xds.State) xds.State {
 func (e *Egress) copyListeners(state xds.State) (differs bool) {
 	changed, removed := xds.Diff(e.last, state, xds.ListenerType)
 	for _, name := range slices.Concat(removed, changed) {
-		if !strings.HasPrefix(name, egressPrefix) {
+		if !strings.HasPrefix(name, xdsname.EgressPrefix) {
 			continue
 		}
 		c, had := e.listeners[name]
@@ -190,7 +183,7 @@ func (e *Egress) redirect(r xds.Resource) assignment {
 		for _, slot := range group.LbEndpoints {
 			own := slot.GetEndpoint().GetAddress()
 			c, copied := e.listeners[own.GetEnvoyInternalAddress().GetServerListenerName()]
-			if _, marked := slot.GetMetadata().GetFilterMetadata()[opaqueKey]; !marked || !copied {
+			if _, marked := slot.GetMetadata().GetFilterMetadata()[xdsname.OpaqueKey]; !marked || !copied {
 				continue
 			}
 			if slot.Metadata.TypedFilterMetadata == nil {

@@ -24,6 +24,7 @@ import (
 	"google.golang.org/protobuf/proto"
 	"sigs.k8s.io/yaml"
 
+	"isthmus.dev/isthmus/internal/xdsname"
 	"isthmus.dev/isthmus/xds"
 )
 
@@ -48,7 +49,7 @@ func withSlot(t *testing.T, state xds.State, name, key string) xds.State {
 
 func TestMarkedSlotsFollowTheirListener(t *testing.T) {
 	e := NewEgress(ownNetwork())
-	slots := withSlot(t, withSlot(t, xds.State{}, "tcp", opaqueKey), "http", "other")
+	slots := withSlot(t, withSlot(t, xds.State{}, "tcp", xdsname.OpaqueKey), "http", "other")
 	for i, state := range []xds.State{slots, withEgress(t, slots), slots, withEgress(t, slots)} {
 		out, l := e.Apply(state), &listenerv3.Listener{}
 		if r, copied := out.Get(xds.ListenerType, "egress_west"+copySuffix); copied != (i%2 == 1) || copied && r.Body.UnmarshalTo(l) != nil {

@@ -18,6 +18,7 @@ import (
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/types/known/anypb"
 
+	"isthmus.dev/isthmus/internal/xdsname"
 	"isthmus.dev/isthmus/xds"
 )
 
@@ -52,7 +53,7 @@ func (a *alias) renew(state xds.State, address netip.Addr) error {
 		}
 		from := wildcardPort{listener: original}
 		from.routes, _ = state.Get(xds.RouteType, fmt.Sprintf("%s:%d", a.entry.Host, port))
-		from.cluster, _ = state.Get(xds.ClusterType, fmt.Sprintf("outbound|%d||%s", port, a.entry.Host))
+		from.cluster, _ = state.Get(xds.ClusterType, fmt.Sprintf(xdsname.OutboundPrefix+"%d||%s", port, a.entry.Host))
 		c := before[port]
 		if c.version != from.version() {
 			var err error

@@ -18,6 +18,7 @@ import (
 	"google.golang.org/protobuf/types/known/anypb"
 
 	"isthmus.dev/isthmus/internal/bell"
+	"isthmus.dev/isthmus/internal/xdsname"
 	"isthmus.dev/isthmus/mesh"
 	"isthmus.dev/isthmus/xds"
 )
@@ -25,10 +26,6 @@ import (
 // EdgeLogName is the access log in which an edge proxy's Envoy reports the connections to imports, in batches of a second.
 // A connection is reported when it is established, when it ends or fails, and every 20 s in between.
 const EdgeLogName = "imports"
-
-// edgePrefix starts the name of an import's listener, whose filter chain is named HOST:PORT. Both names are from
-// controlplane/translate, which the agent does not link.
-const edgePrefix = "edge_"
 
 // Edge tells the control plane which imports an edge proxy uses, by subscribing to their hosts. The proxy has every import
 // anyway, so no connection waits. The control plane then keeps the endpoints of those imports current.
@@ -73,7 +70,7 @@ func (e *Edge) Apply(state xds.State) xds.State {
 		r, _ := state.Get(xds.ListenerType, name)
 		l := &listenerv3.Listener{}
 		// Envoy reports an invalid listener.
-		if !strings.HasPrefix(name, edgePrefix) || r.Body.UnmarshalTo(l) != nil || logConnections(l.DefaultFilterChain) != nil {
+		if !strings.HasPrefix(name, xdsname.EdgePrefix) || r.Body.UnmarshalTo(l) != nil || logConnections(l.DefaultFilterChain) != nil {
 			continue
 		}
 		if logged, err := xds.New(name, l); err == nil {

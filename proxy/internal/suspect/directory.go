@@ -14,19 +14,12 @@ import (
 	tlsv3 "github.com/envoyproxy/go-control-plane/envoy/extensions/transport_sockets/tls/v3"
 
 	"isthmus.dev/isthmus/internal/spill"
+	"isthmus.dev/isthmus/internal/xdsname"
 	"isthmus.dev/isthmus/mesh"
 	"isthmus.dev/isthmus/xds"
 )
 
-// Names that controlplane/translate gives its resources. Control planes of every release use them.
-const (
-	egressPrefix  = "egress_"  // the internal listener for a cluster's gateways
-	gatewayPrefix = "gateway|" // their Envoy cluster
-	partSeparator = "@"        // in the name of one part of an aggregate cluster
-	anchorSecret  = "ANCHOR"   // verifies other sidecars
-	socketMatch   = "envoy.transport_socket_match"
-	plaintextKey  = "clear" // in socketMatch: the endpoint has no sidecar
-)
+const socketMatch = "envoy.transport_socket_match"
 
 const (
 	// maxProbedGateways limits the connections of one probe.
@@ -130,7 +123,7 @@ func (d *directory) describe(t *target, cluster string, e *endpointv3.LbEndpoint
 		return
 	}
 	verifier := context.GetCommonTlsContext().GetCombinedValidationContext().GetValidationContextSdsSecretConfig().GetName()
-	if verifier != anchorSecret || e.GetMetadata().GetFilterMetadata()[socketMatch].GetFields()[plaintextKey] != nil {
+	if verifier != xdsname.AnchorSecret || e.GetMetadata().GetFilterMetadata()[socketMatch].GetFields()[xdsname.PlaintextKey] != nil {
 		return
 	}
 	t.pooled = t.pooled || len(c.TypedExtensionProtocolOptions) > 0
@@ -141,7 +134,7 @@ func (d *directory) describe(t *target, cluster string, e *endpointv3.LbEndpoint
 
 // localServerName is the SNI name for the Envoy cluster outbound|PORT|SUBSET|HOST.
 func localServerName(cluster string) string {
-	name, _, _ := strings.Cut(cluster, partSeparator)
+	name, _, _ := strings.Cut(cluster, xdsname.PartSeparator)
 	_, name, _ = strings.Cut(name, "|")
 	port, _, _ := strings.Cut(name, "|")
 	number, _ := strconv.ParseUint(port, 10, 16)
@@ -158,7 +151,7 @@ func (d *directory) addresses(p peer) []netip.AddrPort {
 }
 
 func gatewaysOf(state xds.State, cluster string) (all []netip.AddrPort) {
-	r, _ := state.Get(xds.EndpointType, gatewayPrefix+cluster)
+	r, _ := state.Get(xds.EndpointType, xdsname.GatewayPrefix+cluster)
 	for gateway := range endpoints(decodeAssignment(r)) {
 		all = append(all, gateway.address)
 	}
@@ -190,9 +183,9 @@ func endpoints(a *endpointv3.ClusterLoadAssignment) iter.Seq2[peer, *endpointv3.
 			for _, e := range group.LbEndpoints {
 				p := peer{address: addressOf(e.GetEndpoint().GetAddress())}
 				if internal := e.GetEndpoint().GetAddress().GetEnvoyInternalAddress(); internal != nil {
-					p = peer{cluster: strings.TrimPrefix(internal.GetServerListenerName(), egressPrefix)}
+					p = peer{cluster: strings.TrimPrefix(internal.GetServerListenerName(), xdsname.EgressPrefix)}
 					p.slot = strings.TrimRight(internal.EndpointId, spill.CopyMark) // see slotAt
-				} else if cluster, ok := strings.CutPrefix(a.ClusterName, gatewayPrefix); ok {
+				} else if cluster, ok := strings.CutPrefix(a.ClusterName, xdsname.GatewayPrefix); ok {
 					p.cluster = cluster
 				}
 				if !yield(p, e) {

@@ -10,6 +10,7 @@ import (
 	corev3 "github.com/envoyproxy/go-control-plane/envoy/config/core/v3"
 	endpointv3 "github.com/envoyproxy/go-control-plane/envoy/config/endpoint/v3"
 
+	"isthmus.dev/isthmus/internal/xdsname"
 	"isthmus.dev/isthmus/xds"
 )
 
@@ -45,7 +46,7 @@ func (o *overlay) addLogs(state xds.State) {
 		var err error
 		switch {
 		case known:
-		case strings.HasPrefix(r.Name, egressPrefix):
+		case strings.HasPrefix(r.Name, xdsname.EgressPrefix):
 			logged, err = withSlotLog(r)
 		case hasRetries(r):
 			logged, err = withAttemptLog(r)
@@ -74,7 +75,7 @@ func (o *overlay) marked(state xds.State, m *marks) (out []xds.Resource) {
 	for r := range state.All(xds.EndpointType) {
 		marked, known := before[r.Version]
 		if !known && (slices.ContainsFunc(affected, func(p peer) bool { return p.mayBeIn(r) }) ||
-			slices.ContainsFunc(clusters, func(c string) bool { return bytes.Contains(r.Body.GetValue(), []byte(egressPrefix+c)) })) {
+			slices.ContainsFunc(clusters, func(c string) bool { return bytes.Contains(r.Body.GetValue(), []byte(xdsname.EgressPrefix+c)) })) {
 			marked = o.mark(r)
 		}
 		if o.assignments[r.Version] = marked; marked.Body != nil {
@@ -113,7 +114,7 @@ func (o *overlay) verdict(p peer) verdict {
 func (o *overlay) mark(r xds.Resource) xds.Resource {
 	a := decodeAssignment(r)
 	// Consistent hashing does not fall back to degraded endpoints, so there must be another one, or another part.
-	alternative := strings.Contains(r.Name, partSeparator)
+	alternative := strings.Contains(r.Name, xdsname.PartSeparator)
 	for p := range endpoints(a) {
 		alternative = alternative || o.verdict(p) == cleared
 	}

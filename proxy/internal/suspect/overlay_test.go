@@ -8,6 +8,7 @@ import (
 	corev3 "github.com/envoyproxy/go-control-plane/envoy/config/core/v3"
 	endpointv3 "github.com/envoyproxy/go-control-plane/envoy/config/endpoint/v3"
 
+	"isthmus.dev/isthmus/internal/xdsname"
 	"isthmus.dev/isthmus/proxy/internal/proxytest"
 	"isthmus.dev/isthmus/xds"
 )
@@ -19,7 +20,7 @@ func assign(t *testing.T, state xds.State, name string, all ...string) xds.State
 		address := &corev3.Address{}
 		if cluster, id, isSlot := strings.Cut(e, "/"); isSlot {
 			address.Address = &corev3.Address_EnvoyInternalAddress{EnvoyInternalAddress: &corev3.EnvoyInternalAddress{
-				AddressNameSpecifier: &corev3.EnvoyInternalAddress_ServerListenerName{ServerListenerName: egressPrefix + cluster}, EndpointId: id,
+				AddressNameSpecifier: &corev3.EnvoyInternalAddress_ServerListenerName{ServerListenerName: xdsname.EgressPrefix + cluster}, EndpointId: id,
 			}}
 		} else {
 			at := netip.MustParseAddrPort(e)

@@ -12,13 +12,12 @@ import (
 	httpv3 "github.com/envoyproxy/go-control-plane/envoy/extensions/upstreams/http/v3"
 	"google.golang.org/protobuf/types/known/wrapperspb"
 
+	"isthmus.dev/isthmus/internal/xdsname"
 	"isthmus.dev/isthmus/xds"
 )
 
 const (
 	httpOptions = "envoy.extensions.upstreams.http.v3.HttpProtocolOptions"
-	// gatewayPrefix starts the names of the clusters of other members' east-west gateways.
-	gatewayPrefix = "gateway|"
 	// manyStreams on each connection make a limit needless. That spares most clusters a copy.
 	manyStreams = 100
 	// slack connections stay idle at the limit. Envoy rejects an excess request only once it has a connection for it.
@@ -65,7 +64,7 @@ func (l *Limiter) limit(r xds.Resource) xds.Resource {
 	_ = c.TypedExtensionProtocolOptions[httpOptions].UnmarshalTo(options) // a TCP cluster has none
 	most, singleUse := l.descriptors, options.GetCommonHttpProtocolOptions().GetMaxRequestsPerConnection().GetValue() == 1
 	switch {
-	case strings.HasPrefix(r.Name, gatewayPrefix):
+	case strings.HasPrefix(r.Name, xdsname.GatewayPrefix):
 		most /= 2 // a stalled gateway keeps its connections while their requests fail over
 	case singleUse:
 		most = most/2 - most/16 // other hosts must still reach the same gateway

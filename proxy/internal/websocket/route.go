@@ -12,6 +12,7 @@ import (
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/types/known/anypb"
 
+	"isthmus.dev/isthmus/internal/xdsname"
 	"isthmus.dev/isthmus/xds"
 )
 
@@ -38,7 +39,7 @@ func headerIs(name, value string) *predicate {
 
 // withHandshakeRoutes gives each virtual host a copy of its routes for GET, which handshakes use and which leads to the twins.
 func withHandshakeRoutes(state xds.State, r xds.Resource) (d derivation, err error) {
-	if !bytes.Contains(r.Body.GetValue(), []byte(outboundPrefix)) {
+	if !bytes.Contains(r.Body.GetValue(), []byte(xdsname.OutboundPrefix)) {
 		return d, nil
 	}
 	config := &routev3.RouteConfiguration{}
@@ -76,7 +77,7 @@ func routesForGET(host *routev3.VirtualHost) (*routev3.RouteList, error) {
 // so that its share of the handshakes fails without waiting for a twin.
 func (d *derivation) leadToTwins(state xds.State, routes *routev3.RouteList) (changed bool) {
 	lead := func(name *string, filters *map[string]*anypb.Any) {
-		if !strings.HasPrefix(*name, outboundPrefix) {
+		if !strings.HasPrefix(*name, xdsname.OutboundPrefix) {
 			return
 		}
 		_, exists := state.Get(xds.ClusterType, *name)

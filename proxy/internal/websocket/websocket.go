@@ -24,12 +24,8 @@ import (
 	"isthmus.dev/isthmus/xds"
 )
 
-const (
-	// twinPrefix precedes the original's name in that of a twin.
-	twinPrefix = "websocket|"
-	// outboundPrefix starts the names of the clusters that lead to hosts, in every release. Only those have twins.
-	outboundPrefix = "outbound|"
-)
+// twinPrefix precedes the original's name in that of a twin.
+const twinPrefix = "websocket|"
 
 // Twins rewrites the configuration of one Envoy. The zero value is ready.
 type Twins struct {

@@ -7,6 +7,7 @@ import (
 	corev3 "github.com/envoyproxy/go-control-plane/envoy/config/core/v3"
 	listenerv3 "github.com/envoyproxy/go-control-plane/envoy/config/listener/v3"
 
+	"isthmus.dev/isthmus/internal/xdsname"
 	"isthmus.dev/isthmus/mesh"
 	"isthmus.dev/isthmus/xds"
 )
@@ -14,7 +15,7 @@ import (
 func TestGatewayKeepsTheListenerOfEachPortWhileOthersChange(t *testing.T) {
 	p, versions := &publisher{cfg: Config{Kind: mesh.EastWest}}, map[uint32]string{}
 	for _, ports := range [][]uint32{{15443}, {443, 15443}, {443, 15443, 16443}, {443}, {443, 15443}} {
-		l := &listenerv3.Listener{Name: gatewayListener}
+		l := &listenerv3.Listener{Name: xdsname.GatewayListener}
 		for _, port := range ports {
 			socket := &corev3.SocketAddress{Address: "0.0.0.0", PortSpecifier: &corev3.SocketAddress_PortValue{PortValue: port}}
 			address := &corev3.Address{Address: &corev3.Address_SocketAddress{SocketAddress: socket}}

@@ -12,6 +12,7 @@ import (
 
 	"isthmus.dev/isthmus/internal/backoff"
 	"isthmus.dev/isthmus/internal/bell"
+	"isthmus.dev/isthmus/internal/xdsname"
 	"isthmus.dev/isthmus/proxy/internal/identity"
 	"isthmus.dev/isthmus/proxy/internal/jointags"
 	"isthmus.dev/isthmus/proxy/internal/priority"
@@ -95,7 +96,7 @@ func (p *publisher) publish(state xds.State) {
 
 // hashAnchors names the anchors of a state. They are read only when they are others than before.
 func (p *publisher) hashAnchors(state xds.State) string {
-	if r, _ := state.Get(xds.SecretType, anchorSecret); r.Version != p.anchors.version {
+	if r, _ := state.Get(xds.SecretType, xdsname.AnchorSecret); r.Version != p.anchors.version {
 		pem, err := anchorsOf(state)
 		if err != nil {
 			p.cfg.Log.Warn("cannot read the trust anchors", "err", err)

@@ -9,6 +9,7 @@ import (
 	listenerv3 "github.com/envoyproxy/go-control-plane/envoy/config/listener/v3"
 	"google.golang.org/protobuf/proto"
 
+	"isthmus.dev/isthmus/internal/xdsname"
 	"isthmus.dev/isthmus/mesh"
 	"isthmus.dev/isthmus/xds"
 )
@@ -16,10 +17,7 @@ import (
 // MaxPortOffset keeps the resolver's port below 16384, so that its encoding keeps its length.
 const MaxPortOffset = 1300
 
-const (
-	outboundListener = "outbound"
-	resolverType     = "envoy.extensions.network.dns_resolver.cares.v3.CaresDnsResolverConfig"
-)
+const resolverType = "envoy.extensions.network.dns_resolver.cares.v3.CaresDnsResolverConfig"
 
 // relocator adds an offset to the proxy's own ports, so that several proxies can share a network namespace.
 type relocator struct {
@@ -79,7 +77,7 @@ func (l *relocator) move(typeURL string, r xds.Resource) xds.Resource {
 		r.Composite = composite
 	}
 	var listener listenerv3.Listener
-	if typeURL != xds.ListenerType || r.Name != outboundListener && r.Name != mesh.InboundListener || r.Body.UnmarshalTo(&listener) != nil {
+	if typeURL != xds.ListenerType || r.Name != xdsname.OutboundListener && r.Name != mesh.InboundListener || r.Body.UnmarshalTo(&listener) != nil {
 		return r
 	}
 	socket := listener.GetAddress().GetSocketAddress()

@@ -9,6 +9,7 @@ import (
 	tlsv3 "github.com/envoyproxy/go-control-plane/envoy/extensions/transport_sockets/tls/v3"
 
 	"isthmus.dev/isthmus/api/workload"
+	"isthmus.dev/isthmus/internal/xdsname"
 	"isthmus.dev/isthmus/proxy/internal/identity"
 	"isthmus.dev/isthmus/trust/store"
 	"isthmus.dev/isthmus/xds"
@@ -16,9 +17,6 @@ import (
 
 // ownSecret is the name of the SDS secret that has the proxy's own certificate and key.
 const ownSecret = "default"
-
-// anchorSecret is the name of the SDS secret that has the anchors alone (controlplane/translate).
-const anchorSecret = "ANCHOR"
 
 // secretIDs name what a publication has for TLS.
 type secretIDs struct {
@@ -75,13 +73,13 @@ func (u *uptake) message() *workload.Secrets {
 
 // anchorsOf gives the anchors of a configuration, PEM; nothing if it has none.
 func anchorsOf(state xds.State) ([]byte, error) {
-	r, ok := state.Get(xds.SecretType, anchorSecret)
+	r, ok := state.Get(xds.SecretType, xdsname.AnchorSecret)
 	if !ok {
 		return nil, nil
 	}
 	var secret tlsv3.Secret
 	if err := r.Body.UnmarshalTo(&secret); err != nil {
-		return nil, fmt.Errorf("secret %s: %w", anchorSecret, err)
+		return nil, fmt.Errorf("secret %s: %w", xdsname.AnchorSecret, err)
 	}
 	return secret.GetValidationContext().GetTrustedCa().GetInlineBytes(), nil
 }

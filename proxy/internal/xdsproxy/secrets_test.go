@@ -10,6 +10,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"isthmus.dev/isthmus/api/workload"
+	"isthmus.dev/isthmus/internal/xdsname"
 	"isthmus.dev/isthmus/mesh"
 	"isthmus.dev/isthmus/proxy/internal/proxytest"
 	proxyid "isthmus.dev/isthmus/trust/identity"
@@ -63,7 +64,7 @@ func TestUptake(t *testing.T) {
 func TestGatewaySecrets(t *testing.T) {
 	issuer := proxytest.NewCA(t)
 	h := New(Config{Kind: mesh.EastWest, Identity: identityOf(issuer), Log: slog.New(slog.DiscardHandler)})
-	h.client = newClient(proxytest.WithAnchors(t, xds.State{}, anchorSecret, issuer.AnchorPEM), xds.Types[:])
+	h.client = newClient(proxytest.WithAnchors(t, xds.State{}, xdsname.AnchorSecret, issuer.AnchorPEM), xds.Types[:])
 	for _, typeURL := range xds.Types {
 		h.received[typeURL] = true
 	}
@@ -78,7 +79,7 @@ func TestGatewaySecrets(t *testing.T) {
 
 func TestLoadSetsCachedAnchorsOnlyIfPreferred(t *testing.T) {
 	issuer, dir := proxytest.NewCA(t), t.TempDir()
-	if err := WriteCache(dir, proxytest.WithAnchors(t, xds.State{}, anchorSecret, issuer.AnchorPEM)); err != nil {
+	if err := WriteCache(dir, proxytest.WithAnchors(t, xds.State{}, xdsname.AnchorSecret, issuer.AnchorPEM)); err != nil {
 		t.Fatal(err)
 	}
 	for _, preferred := range [][]byte{issuer.AnchorPEM, nil} {

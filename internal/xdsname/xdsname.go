@@ -1,0 +1,38 @@
+// Package xdsname has the names by which a proxy's agent finds the resources of controlplane/translate, which it does not link.
+// Agents of every release rely on these values.
+package xdsname
+
+// Listeners.
+const (
+	// OutboundListener gets every connection of a sidecar's workload.
+	OutboundListener = "outbound"
+	// GatewayListener has the ports of an east-west gateway.
+	GatewayListener = "gateway"
+	// EgressPrefix precedes a member's name in that of the internal listener for its gateways.
+	EgressPrefix = "egress_"
+	// EdgePrefix precedes the port in the name of an import's listener on an edge proxy. Its filter chain is named HOST:PORT.
+	EdgePrefix = "edge_"
+)
+
+// Envoy clusters.
+const (
+	// OutboundPrefix precedes PORT|SUBSET|HOST.
+	OutboundPrefix = "outbound|"
+	// InboundPrefix precedes a port of the application.
+	InboundPrefix = "inbound|"
+	// GatewayPrefix precedes a member's name in that of the cluster of its gateways.
+	GatewayPrefix = "gateway|"
+	// PartSeparator precedes a member's name in that of one part of an aggregate cluster.
+	PartSeparator = "@"
+)
+
+// Keys in an endpoint's metadata.
+const (
+	// OpaqueKey marks the slots that TCP connections use.
+	OpaqueKey = "isthmus.opaque"
+	// PlaintextKey, in the transport socket match, marks an endpoint without a sidecar.
+	PlaintextKey = "clear"
+)
+
+// AnchorSecret is the SDS secret with the local trust anchors.
+const AnchorSecret = "ANCHOR"
