@@ -38,7 +38,9 @@ type OnDemand struct {
 	// domain name. Each has four bytes.
 	ShortNames []byte `protobuf:"bytes,6,opt,name=short_names,json=shortNames,proto3,oneof" json:"short_names,omitempty"`
 	// Set in the resource "/by-host" only, which exists while the mesh routes by Host and SNI. It is a byhost.Table in JSON.
-	ByHost        []byte `protobuf:"bytes,7,opt,name=by_host,json=byHost,proto3" json:"by_host,omitempty"`
+	ByHost []byte `protobuf:"bytes,7,opt,name=by_host,json=byHost,proto3" json:"by_host,omitempty"`
+	// Set in the resource "/headless" only. It is a hostindex.Headless in JSON.
+	Headless      []byte `protobuf:"bytes,8,opt,name=headless,proto3" json:"headless,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -122,6 +124,13 @@ func (x *OnDemand) GetByHost() []byte {
 	return nil
 }
 
+func (x *OnDemand) GetHeadless() []byte {
+	if x != nil {
+		return x.Headless
+	}
+	return nil
+}
+
 // OnDemandIndex tells the agent which names and addresses can belong to a host that is not loaded.
 type OnDemandIndex struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -190,7 +199,7 @@ var File_api_workload_ondemand_proto protoreflect.FileDescriptor
 
 const file_api_workload_ondemand_proto_rawDesc = "" +
 	"\n" +
-	"\x1bapi/workload/ondemand.proto\x12\x13isthmus.workload.v1\x1a\x1bapi/workload/workload.proto\"\x93\x02\n" +
+	"\x1bapi/workload/ondemand.proto\x12\x13isthmus.workload.v1\x1a\x1bapi/workload/workload.proto\"\xaf\x02\n" +
 	"\bOnDemand\x12\x12\n" +
 	"\x04host\x18\x01 \x01(\tR\x04host\x12\x1c\n" +
 	"\tlisteners\x18\x02 \x03(\tR\tlisteners\x12\x16\n" +
@@ -199,7 +208,8 @@ const file_api_workload_ondemand_proto_rawDesc = "" +
 	"\x05index\x18\x05 \x01(\v2\".isthmus.workload.v1.OnDemandIndexR\x05index\x12$\n" +
 	"\vshort_names\x18\x06 \x01(\fH\x00R\n" +
 	"shortNames\x88\x01\x01\x12\x17\n" +
-	"\aby_host\x18\a \x01(\fR\x06byHostB\x0e\n" +
+	"\aby_host\x18\a \x01(\fR\x06byHost\x12\x1a\n" +
+	"\bheadless\x18\b \x01(\fR\bheadlessB\x0e\n" +
 	"\f_short_names\"]\n" +
 	"\rOnDemandIndex\x12\x16\n" +
 	"\x06ranges\x18\x01 \x03(\tR\x06ranges\x12\x18\n" +

@@ -8,6 +8,7 @@ import (
 
 	"isthmus.dev/isthmus/config"
 	"isthmus.dev/isthmus/controlplane/allocate"
+	"isthmus.dev/isthmus/internal/shallow"
 	"isthmus.dev/isthmus/mesh"
 )
 
@@ -66,14 +67,12 @@ func identity(trust, last *mesh.Trust) *mesh.Trust {
 	return &alone
 }
 
-// changed tells whether a reader of the snapshot has something new to see. When a peer was last heard of is no news.
+// changed reports whether a reader of the snapshot has something new to see. Remote changes whenever a peer is seen, and
+// reaches readers through Imports.
 func (f *folding) changed() bool {
-	a, b := &f.old.Snapshot, &f.state.Snapshot
-	same := a.Objects.Same(b.Objects) && a.Services.Same(b.Services) && a.Workloads.Same(b.Workloads) && a.Backends.Same(b.Backends) && a.Serving.Same(b.Serving) &&
-		a.Imports.Same(b.Imports) && a.Lingering.Same(b.Lingering) && a.Rules.Same(b.Rules) && a.Findings.Same(b.Findings) && a.Keys.Same(b.Keys) && a.VIPs.Same(b.VIPs) &&
-		a.Placements.Same(b.Placements) && a.Credentials.Same(b.Credentials) && a.Secrets.Same(b.Secrets) && slices.Equal(a.Zones, b.Zones) && a.Ready == b.Ready &&
-		a.EdgePorts.Same(b.EdgePorts) && a.Endpoints.Same(b.Endpoints) && a.AllocatedVIPs.Same(b.AllocatedVIPs) && a.GatewayAPI.Same(b.GatewayAPI)
-	return !same || !a.Rejected.Same(b.Rejected) || a.Upgraded != b.Upgraded || a.Unguarded != b.Unguarded || a.Lax != b.Lax || a.Drained != b.Drained || f.trust
+	before := f.old.Snapshot
+	before.Remote = f.state.Remote
+	return f.trust || !shallow.Equal(before, f.state.Snapshot)
 }
 
 // define puts services together with their exports.
@@ -256,10 +255,9 @@ func SubsetKeys(s *Snapshot, name mesh.ServiceName) []string {
 	return allocate.Keys(subsets...)
 }
 
+// sameBackends compares instances by identity, as readers do.
 func sameBackends(a, b *mesh.Backends) bool {
-	return slices.Equal(a.Instances, b.Instances) && slices.Equal(a.Accounts, b.Accounts) && a.Bare == b.Bare && a.Served == b.Served && reflect.DeepEqual(a.Slots, b.Slots) &&
-		a.Edge == b.Edge && a.OmittedPods == b.OmittedPods && reflect.DeepEqual(a.Pods, b.Pods) && maps.Equal(a.Foreign, b.Foreign) &&
-		maps.Equal(a.Bridged, b.Bridged)
+	return slices.Equal(a.Instances, b.Instances) && reflect.DeepEqual(a, b)
 }
 
 // joinServing finds the services of the workloads that changed. Those that stand behind the same share what says so.

@@ -1,4 +1,4 @@
-// Package hostindex has the conventions that let a sidecar's agent handle external names without the control plane.
+// Package hostindex has the conventions that let a sidecar's agent recognize names and addresses without the control plane.
 package hostindex
 
 import (
