@@ -53,7 +53,7 @@ type Source struct {
 	mu sync.Mutex // held over what is known of pods, nodes and WorkloadEntries, and over telling it, so that the newest is told last
 	// zones are those of nodes, pods what was told of each.
 	zones   map[string]string
-	pods    map[mesh.WorkloadName]pod
+	pods    map[mesh.WorkloadName]*mesh.Workload
 	entries map[mesh.WorkloadName]entry
 	shared  shared
 
@@ -63,16 +63,10 @@ type Source struct {
 	services  map[cache.ObjectName]mesh.ServiceName
 }
 
-// pod is what was told of one.
-type pod struct {
-	node string
-	told *mesh.Workload
-}
-
 // NewSource makes a source; Run must be called once.
 func (c *Client) NewSource(config SourceConfig) *Source {
 	return &Source{
-		client: c, config: config, failed: make(chan error, 1), zones: map[string]string{}, pods: map[mesh.WorkloadName]pod{},
+		client: c, config: config, failed: make(chan error, 1), zones: map[string]string{}, pods: map[mesh.WorkloadName]*mesh.Workload{},
 		endpoints: map[mesh.ServiceName]map[string][]mesh.Listed{}, services: map[cache.ObjectName]mesh.ServiceName{},
 		entries: map[mesh.WorkloadName]entry{}, valid: newLastValid(config.Stored, config.Logger),
 	}
@@ -168,10 +162,6 @@ func watchAll(api cache.Getter, resource string) cache.ListerWatcher {
 
 func (s *Source) nodeFeed() *feed {
 	return &feed{from: watchAll(s.client.core(), "nodes"), kind: &corev1.Node{}, set: s.setNode, drop: s.dropNode, lock: &s.mu}
-}
-
-func (s *Source) podFeed() *feed {
-	return &feed{from: watchAll(s.client.core(), "pods"), kind: &corev1.Pod{}, set: s.setPod, drop: s.dropPod, lock: &s.mu}
 }
 
 func (s *Source) sliceFeed() *feed {
@@ -290,6 +280,8 @@ type feed struct {
 	from   cache.ListerWatcher
 	kind   any    // an object of it
 	name   string // what people call the resource, where the kind does not say it
+	// reduce, if set, gives the form in which a streamed list is collected.
+	reduce cache.TransformFunc
 	// set gives the updates for an object that is there, drop for one that is gone.
 	set  func(object any) []mesh.Update
 	drop func(cache.ObjectName) []mesh.Update
@@ -385,6 +377,9 @@ func (f *feed) Replace(all []any, _ string) error {
 	return nil
 }
 
+// Transformer implements cache.TransformingStore.
+func (f *feed) Transformer() cache.TransformFunc { return f.reduce }
+
 // Resync implements cache.ReflectorStore.
 func (f *feed) Resync() error { return nil }
 
@@ -415,10 +410,10 @@ func (s *Source) zone(node, zone string) []mesh.Update {
 	}
 	var updates []mesh.Update
 	for name, p := range s.pods {
-		if p.node == node {
-			moved := *p.told
+		if p.Node == node {
+			moved := *p
 			moved.Zone = zone
-			s.pods[name] = pod{node: node, told: &moved}
+			s.pods[name] = &moved
 			updates = append(updates, mesh.SetWorkload{Workload: &moved})
 		}
 	}
@@ -426,17 +421,14 @@ func (s *Source) zone(node, zone string) []mesh.Update {
 }
 
 func (s *Source) setPod(object any) []mesh.Update {
-	p := object.(*corev1.Pod)
-	name := mesh.WorkloadName{Namespace: p.Namespace, Name: p.Name}
-	if !isWorkload(p) {
-		return s.dropPod(cache.ObjectName(name))
-	}
-	w := workloadOf(p, s.zones[p.Spec.NodeName])
+	p := reducePod(object)
+	name, w := mesh.WorkloadName{Namespace: p.Namespace, Name: p.Name}, p.workload
 	if w == nil {
 		return s.dropPod(cache.ObjectName(name))
 	}
+	w.Zone = s.zones[w.Node]
 	s.shared.workload(w)
-	s.pods[name] = pod{node: s.shared.word(p.Spec.NodeName), told: w}
+	s.pods[name] = w
 	return append([]mesh.Update{mesh.SetWorkload{Workload: w}, mesh.SetHealth{Name: name, Ready: w.Ready, Failed: w.Failed}}, s.entryUpdates(name)...)
 }
 
