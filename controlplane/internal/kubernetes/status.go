@@ -16,7 +16,7 @@ import (
 )
 
 const (
-	// analyzeEvery is how often the objects are analyzed while they change.
+	// analyzeEvery is how often the findings are requested.
 	analyzeEvery = 5 * time.Second
 	// publishedWithin covers the debounce between an object's arrival and the snapshot that has it.
 	publishedWithin = 500 * time.Millisecond
@@ -54,16 +54,12 @@ func (w *statusWriter) run(ctx context.Context) error {
 		Name: "status", Sync: w.sync, PerSecond: writesPerSecond, Order: &rejectedFirst{last: &w.last}, Monitor: w.monitor, Log: w.log,
 	})
 	queue.Run(ctx, func() {
-		var analyzed *world.Snapshot
-		var found findings
 		for backoff.Sleep(ctx, analyzeEvery) {
 			covers, s := time.Now().Add(-publishedWithin), w.snapshot()
 			if !s.Ready {
 				continue
 			}
-			if s != analyzed {
-				analyzed, found = s, reportable(w.analyze(s))
-			}
+			found := reportable(w.analyze(s))
 			w.last.Store(&analysis{found, covers})
 			for _, name := range slices.AppendSeq(w.objects.marked(), maps.Keys(found)) {
 				if _, due := w.wanted(name, w.objects.object(name)); due {

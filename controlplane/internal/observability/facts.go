@@ -34,9 +34,9 @@ type Cluster struct {
 }
 
 // facts are what the control plane tells of itself.
-func (c *Cluster) facts() *metric.Facts {
+func (c *Cluster) facts(exact bool) *metric.Facts {
 	f := &metric.Facts{Now: time.Now(), Build: version.Get(), Snapshot: c.State.Snapshot(), Document: c.Membership.Roster().Current()}
-	_, f.Findings = c.Findings.about(f.Snapshot)
+	_, f.Findings = c.Findings.about(f.Snapshot, exact)
 	f.Series, f.Bytes = c.Telemetry.Metrics.Size()
 	f.Lost = c.Proxies.Lost()
 	f.Traces, f.TraceBytes = c.Telemetry.Traces.Size()
@@ -58,7 +58,7 @@ func (c *Cluster) facts() *metric.Facts {
 
 // page is facts with how all clusters are.
 func (c *Cluster) page(federation Federation) *metric.Facts {
-	f, name := c.facts(), c.Telemetry.config.Name()
+	f, name := c.facts(false), c.Telemetry.config.Name()
 	f.Members, f.RotationDue = members(federation), c.Schedule.Due(f.Document)
 	f.Limits = c.Measured()
 	if own := federation.Reports()[name].Report; own != nil {
@@ -77,7 +77,10 @@ func (c *Cluster) page(federation Federation) *metric.Facts {
 }
 
 // Pulse is how this cluster is now, as all others are told; nil: it does not know yet.
-func (c *Cluster) Pulse() *observe.Pulse { return c.pulseOf(c.facts()) }
+func (c *Cluster) Pulse() *observe.Pulse { return c.pulseOf(c.facts(false)) }
+
+// ExactPulse is Pulse for a user's request: its counts of findings never lag.
+func (c *Cluster) ExactPulse() *observe.Pulse { return c.pulseOf(c.facts(true)) }
 
 func (c *Cluster) pulseOf(f *metric.Facts) *observe.Pulse {
 	return f.Pulse(metric.CalledOf(stat.Seen{Now: f.Now, Window: c.Telemetry.Metrics.Window(f.Now, observe.PulsePeriod)}, c.Telemetry.config.Name()))
