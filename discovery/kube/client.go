@@ -44,6 +44,7 @@ type Client struct {
 	connection *rest.Config
 	dynamic    dynamic.Interface
 	metadata   metadata.Interface
+	discovery  *discovery
 	apis       map[schema.GroupVersion]*rest.RESTClient
 	kinds      sync.Map // schema.GroupVersionKind to metav1.APIResource; see resourceOf
 }
@@ -77,11 +78,17 @@ func newClient(connection *rest.Config) (*Client, error) {
 			return nil, fmt.Errorf("connect to %s: %w", connection.Host, err)
 		}
 	}
+	out.discovery = &discovery{api: out.core()}
 	return out, nil
 }
 
-// Dynamic returns the client for objects of any kind.
-func (c *Client) Dynamic() dynamic.Interface { return c.dynamic }
+// Dynamic returns the client for objects of any kind. Its users share the client's discovery through its method Serves.
+func (c *Client) Dynamic() dynamic.Interface {
+	return struct {
+		dynamic.Interface
+		*discovery
+	}{c.dynamic, c.discovery}
+}
 
 func (c *Client) core() *rest.RESTClient { return c.apis[corev1.SchemeGroupVersion] }
 

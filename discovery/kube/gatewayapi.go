@@ -6,7 +6,6 @@ import (
 	"slices"
 
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
-	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
 	"k8s.io/apimachinery/pkg/runtime/schema"
 	"k8s.io/client-go/tools/cache"
@@ -43,17 +42,15 @@ func gatewayContext(served []schema.GroupVersionResource) []schema.GroupVersionR
 // watchedResources returns the configuration resources and the gateway context, as far as the cluster serves them.
 // The Gateway CRD can exist without the GatewayClass CRD, and start-up must not wait for a list of the latter.
 func (c *Client) watchedResources(ctx context.Context) ([]schema.GroupVersionResource, error) {
-	served, err := resources(ctx, c.connection)
+	served, err := c.discovery.resources(ctx)
 	if err != nil {
 		return nil, err
 	}
 	for _, r := range gatewayContext(served) {
 		if r.GroupResource() == gatewayClassResource {
-			var list metav1.APIResourceList
-			if err := read(ctx, c.core(), "/apis/"+r.GroupVersion().String(), &list); err != nil {
+			if ok, err := c.discovery.Serves(ctx, r); err != nil {
 				return nil, err
-			}
-			if !slices.ContainsFunc(list.APIResources, func(found metav1.APIResource) bool { return found.Name == r.Resource }) {
+			} else if !ok {
 				continue
 			}
 		}

@@ -10,7 +10,6 @@ import (
 	"time"
 
 	"golang.org/x/sync/errgroup"
-	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/runtime"
 	"k8s.io/apimachinery/pkg/runtime/schema"
@@ -22,8 +21,8 @@ import (
 	"isthmus.dev/isthmus/mesh"
 )
 
-// discoverEvery is how often the served APIs are discovered. discoverSoon is the pause during start-up, and the shortest one.
-const discoverEvery, discoverSoon = 30 * time.Second, time.Second
+// discoverEvery is how often the served APIs are discovered. discoverSoon is the pause during start-up.
+const discoverEvery, discoverSoon = 5 * time.Second, time.Second
 
 // usedKind returns the kind of a resource that configures the mesh. Other resources are watched only to report that they have no effect.
 func usedKind(r schema.GroupResource) (config.Kind, bool) {
@@ -76,13 +75,12 @@ func (k *kindWatches) list() []*kindWatch {
 // followKinds watches every configuration resource in a version that is served, until ctx ends. It declares the source synced when
 // all used kinds have been listed: a policy that exists but cannot be read must not look absent.
 func (s *Source) followKinds(ctx context.Context, group *errgroup.Group) error {
-	stale := make(chan struct{}, 1) // a version is no longer served
 	reported := ""
 	for synced := false; ; {
 		soon := time.After(discoverSoon)
 		served, err := s.client.watchedResources(ctx)
 		if err == nil {
-			s.watchKinds(ctx, group, served, stale)
+			s.watchKinds(ctx, group, served)
 		}
 		if err == nil && !synced {
 			if synced, err = s.awaitKinds(ctx); synced {
@@ -98,11 +96,7 @@ func (s *Source) followKinds(ctx context.Context, group *errgroup.Group) error {
 			s.config.Logger.Warn("cannot read the mesh configuration", "err", err, "serving", synced)
 		}
 		if synced {
-			select {
-			case <-time.After(discoverEvery):
-			case <-stale:
-			case <-ctx.Done():
-			}
+			soon = time.After(discoverEvery)
 		}
 		select {
 		case <-soon:
@@ -114,7 +108,7 @@ func (s *Source) followKinds(ctx context.Context, group *errgroup.Group) error {
 
 // watchKinds starts the watches of new resources, and restarts those whose version has changed. The watch of a resource that has
 // disappeared continues with its objects, so that a wrong discovery response removes no policy.
-func (s *Source) watchKinds(ctx context.Context, group *errgroup.Group, served []schema.GroupVersionResource, stale chan<- struct{}) {
+func (s *Source) watchKinds(ctx context.Context, group *errgroup.Group, served []schema.GroupVersionResource) {
 	known := map[schema.GroupResource]*kindWatch{}
 	for _, w := range s.kinds.list() {
 		known[w.resource] = w
@@ -141,7 +135,7 @@ func (s *Source) watchKinds(ctx context.Context, group *errgroup.Group, served [
 			w.stop()
 			s.config.Logger.Info("the served version of a CRD has changed", "resource", w.resource.String(), "version", r.Version)
 		}
-		w.version, w.feed.from = r.Version, w.observing(s.client.objects(r), stale)
+		w.version, w.feed.from = r.Version, w.observing(s.client.objects(r))
 		watching, cancel := context.WithCancel(ctx)
 		ended := make(chan struct{})
 		w.stop = func() { cancel(); <-ended }
@@ -155,19 +149,13 @@ func (s *Source) watchKinds(ctx context.Context, group *errgroup.Group, served [
 	}
 }
 
-// observing records the outcome of the list requests of from, and signals stale when the version is gone.
-func (w *kindWatch) observing(from *cache.ListWatch, stale chan<- struct{}) *cache.ListWatch {
+// observing records the outcome of the list requests of from.
+func (w *kindWatch) observing(from *cache.ListWatch) *cache.ListWatch {
 	list := from.ListWithContextFunc
 	from.ListWithContextFunc = func(ctx context.Context, o metav1.ListOptions) (runtime.Object, error) {
 		objects, err := list(ctx, o)
 		if err != nil && ctx.Err() == nil {
 			w.failure.Store(&err)
-		}
-		if apierrors.IsNotFound(err) && w.served.Load() {
-			select {
-			case stale <- struct{}{}:
-			default:
-			}
 		}
 		return objects, err
 	}

@@ -129,7 +129,7 @@ func (l *kindsLab) servePolicies(version string, names ...string) {
 // expect advances the fake clock and compares the state.
 func (l *kindsLab) expect(t *testing.T, when string, synced bool, check health.Status, objects ...string) {
 	t.Helper()
-	time.Sleep(2 * discoverEvery)
+	time.Sleep(time.Minute)
 	status := health.OK
 	for _, c := range l.source.Checks() {
 		status = c.Status

@@ -3,7 +3,7 @@
 //	connect.go, client.go    finding the server, and why it cannot be asked
 //	source.go                what is watched; pods.go, slices.go and objects.go say what it means
 //	entries.go               WorkloadEntries as workloads; entryregistry.go writes them, machines.go is how machines connect
-//	kinds.go                 which configuration kinds are watched, in which version
+//	kinds.go                 which configuration kinds are watched, in which version; discovery.go which are served
 //	inforce.go, lastvalid.go which version of an invalid object stays in force
 //	state.go, secret.go      files in Secrets
 //	lead.go, serve.go        who speaks for the cluster; forward.go is how a command reaches it

@@ -12,7 +12,6 @@ import (
 	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
 	"k8s.io/apimachinery/pkg/runtime"
 	"k8s.io/apimachinery/pkg/runtime/schema"
-	"k8s.io/apimachinery/pkg/runtime/serializer"
 	"k8s.io/apimachinery/pkg/watch"
 	"k8s.io/client-go/dynamic"
 	"k8s.io/client-go/rest"
@@ -28,21 +27,18 @@ import (
 //
 // Deprecated: Use [Client.Read], which also reads pods and endpoints.
 func Objects(ctx context.Context, c Config, namespace string) ([]config.File, error) {
-	connection, err := c.connect()
+	client, err := Open(c)
 	if err != nil {
 		return nil, err
 	}
-	served, err := resources(ctx, connection)
+	connection := client.connection
+	served, err := client.discovery.resources(ctx)
 	if err != nil {
 		return nil, explain(err, connection.Host, "discover the served APIs")
 	}
-	client, err := dynamic.NewForConfig(connection)
-	if err != nil {
-		return nil, explain(err, connection.Host, "connect")
-	}
 	var out []config.File
 	for _, resource := range served {
-		err := eachOf(ctx, client.Resource(resource).Namespace(namespace), func(o *unstructured.Unstructured) error {
+		err := eachOf(ctx, client.dynamic.Resource(resource).Namespace(namespace), func(o *unstructured.Unstructured) error {
 			text, err := analyzed(o)
 			out = append(out, config.File{Name: fmt.Sprintf("%s %s/%s", o.GetKind(), o.GetNamespace(), o.GetName()), Data: text})
 			return err
@@ -120,16 +116,10 @@ func (c *Client) objects(r schema.GroupVersionResource) *cache.ListWatch {
 // resources are those that say something to a mesh and are in namespaces, each in the first version that has it: EnvoyFilters are in none that a
 // server prefers. (The client for this,
 // client-go/discovery, brings the types of all of Kubernetes: 20 MB.)
-func resources(ctx context.Context, connection *rest.Config) ([]schema.GroupVersionResource, error) {
-	plain := rest.CopyConfig(connection)
-	plain.NegotiatedSerializer = serializer.NewCodecFactory(runtime.NewScheme()).WithoutConversion()
-	client, err := rest.UnversionedRESTClientFor(plain)
-	if err != nil {
-		return nil, err
-	}
+func (d *discovery) resources(ctx context.Context) ([]schema.GroupVersionResource, error) {
 	out := []schema.GroupVersionResource{{Version: "v1", Resource: "services"}}
 	for _, name := range groups {
-		served, err := groupResources(ctx, client, name)
+		served, err := d.groupResources(ctx, name)
 		// A group without a used kind may fail: its objects have no effect.
 		if err != nil && slices.ContainsFunc(config.Kinds(), func(k config.Kind) bool { return k.Group == name }) {
 			return nil, err
@@ -140,16 +130,16 @@ func resources(ctx context.Context, connection *rest.Config) ([]schema.GroupVers
 }
 
 // groupResources returns the resources of one API group. Of a used kind it prefers a version that this release can read.
-func groupResources(ctx context.Context, client *rest.RESTClient, name string) (out []schema.GroupVersionResource, err error) {
+func (d *discovery) groupResources(ctx context.Context, name string) (out []schema.GroupVersionResource, err error) {
 	var group metav1.APIGroup
-	if err := read(ctx, client, "/apis/"+name, &group); apierrors.IsNotFound(err) {
+	if err := d.read(ctx, "/apis/"+name, &group); apierrors.IsNotFound(err) {
 		return nil, nil
 	} else if err != nil {
 		return nil, err
 	}
 	for _, v := range group.Versions { // the preferred one is the first
 		var all metav1.APIResourceList
-		if err := read(ctx, client, "/apis/"+v.GroupVersion, &all); err != nil {
+		if err := d.read(ctx, "/apis/"+v.GroupVersion, &all); err != nil {
 			return nil, err
 		}
 		for _, r := range all.APIResources {

@@ -53,7 +53,7 @@ func (c *Client) Read(ctx context.Context, namespace string) (*Contents, error) 
 
 // ReadWithDomain is Read for a cluster with the given DNS domain. Empty means the domain of the installed control plane.
 func (c *Client) ReadWithDomain(ctx context.Context, namespace string, domain mesh.ClusterDomain) (*Contents, error) {
-	served, err := resources(ctx, c.connection)
+	served, err := c.discovery.resources(ctx)
 	if err != nil {
 		return nil, explain(err, c.connection.Host, "discover the served APIs")
 	}

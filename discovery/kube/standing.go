@@ -42,7 +42,7 @@ func (c *Client) Checks(ctx context.Context) []health.Check {
 
 // lookDefinitions looks for kinds that are understood here and that the cluster does not know.
 func (c *Client) lookDefinitions(ctx context.Context) (health.Check, error) {
-	served, err := resources(ctx, c.connection)
+	served, err := c.discovery.resources(ctx)
 	if err != nil {
 		return health.Check{}, explain(err, c.connection.Host, "list API resources")
 	}

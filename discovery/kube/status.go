@@ -18,7 +18,7 @@ import (
 //
 // Deprecated: [SourceConfig.Observe] shows the conditions without further requests.
 func (c *Client) Marked(ctx context.Context, typeOf func(kind string) string) ([]mesh.ObjectName, error) {
-	served, err := resources(ctx, c.connection)
+	served, err := c.discovery.resources(ctx)
 	if err != nil {
 		return nil, explain(err, c.connection.Host, "discover the served APIs")
 	}

@@ -41,13 +41,7 @@ type caches struct {
 // scope is a kind in one namespace, or in all if that is empty.
 type scope struct{ kind, namespace string }
 
-// watched is the cache of one resource.
-type watched struct {
-	resource schema.GroupVersionResource
-	cache.SharedInformer
-}
-
-type watches map[scope]*watched
+type watches map[scope]*reconcile.Informer
 
 // source is a resource to watch in the first of its versions that is served.
 type source struct {
@@ -120,8 +114,8 @@ func (c *caches) discover(ctx context.Context, sources []source, into watches) {
 			c.log.Debug("resource is not available", "resource", s.resource.String(), "err", err)
 			continue
 		}
-		into[s.scope] = &watched{resource, reconcile.NewInformer(c.client, reconcile.Watch{
-			Resource: resource, Namespace: s.namespace, Selector: s.selector,
+		into[s.scope] = reconcile.NewInformer(c.client, reconcile.Watch{
+			Resource: resource, Versions: s.versions, Namespace: s.namespace, Selector: s.selector,
 			Changed: func(before, after metav1.Object) {
 				old, _ := before.(*unstructured.Unstructured)
 				now, _ := after.(*unstructured.Unstructured)
@@ -130,7 +124,7 @@ func (c *caches) discover(ctx context.Context, sources []source, into watches) {
 				}
 				c.changed(s.kind, old, now)
 			},
-		})}
+		})
 	}
 }
 
@@ -157,7 +151,7 @@ func (c *caches) list(kind string) (all []*unstructured.Unstructured) {
 }
 
 // cached returns an object and the informer that covers it. Either may be nil.
-func (c *caches) cached(kind, namespace, name string) (*unstructured.Unstructured, *watched) {
+func (c *caches) cached(kind, namespace, name string) (*unstructured.Unstructured, *reconcile.Informer) {
 	for _, at := range []scope{{kind, namespace}, {kind: kind}} {
 		if w := (*c.watches.Load())[at]; w != nil {
 			found, _, _ := w.GetStore().GetByKey(cache.NewObjectName(namespace, name).String()) // a cache returns no error
@@ -195,7 +189,7 @@ func (c *caches) writeStatus(ctx context.Context, kind string, u *unstructured.U
 	}
 	next := u.DeepCopy()
 	next.Object["status"] = fields
-	api := c.client.Resource(w.resource).Namespace(u.GetNamespace())
+	api := c.client.Resource(w.Resource()).Namespace(u.GetNamespace())
 	written, err := api.UpdateStatus(ctx, next, metav1.UpdateOptions{FieldManager: manager})
 	switch {
 	case apierrors.IsConflict(err) || apierrors.IsNotFound(err): // an event is on its way

@@ -70,7 +70,7 @@ func (c *Provisioner) live(ctx context.Context, kind string, gateway *unstructur
 	u, w := c.cached(kind, gateway.GetNamespace(), name)
 	var err error
 	if u == nil && w != nil {
-		u, err = c.client.Resource(w.resource).Namespace(gateway.GetNamespace()).Get(ctx, name, metav1.GetOptions{})
+		u, err = c.client.Resource(w.Resource()).Namespace(gateway.GetNamespace()).Get(ctx, name, metav1.GetOptions{})
 	}
 	if err != nil && !apierrors.IsNotFound(err) {
 		return nil, fmt.Errorf("read %s %s/%s: %w", kind, gateway.GetNamespace(), name, err)

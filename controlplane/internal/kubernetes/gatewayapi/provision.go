@@ -75,7 +75,7 @@ func (c *Provisioner) applyAs(ctx context.Context, as, kind string, want, owner 
 			return nil
 		}
 	}
-	api := c.client.Resource(w.resource).Namespace(want.GetNamespace())
+	api := c.client.Resource(w.Resource()).Namespace(want.GetNamespace())
 	before, err := api.Get(ctx, want.GetName(), metav1.GetOptions{})
 	switch {
 	case apierrors.IsNotFound(err):

@@ -10,16 +10,16 @@ import (
 	"k8s.io/apimachinery/pkg/types"
 	"k8s.io/client-go/dynamic/fake"
 	clienttesting "k8s.io/client-go/testing"
-	"k8s.io/client-go/tools/cache"
 
 	"isthmus.dev/isthmus/config"
+	"isthmus.dev/isthmus/controlplane/internal/kubernetes/reconcile"
 )
 
 func TestInitialReplicaCountIsRetriedAndSetOnce(t *testing.T) {
 	gateway, _ := stored(t, config.KindAPIGateway, webGateway)
 	client := fake.NewSimpleDynamicClient(runtime.NewScheme())
 	c := NewProvisioner(client, ProvisionerConfig{Replicas: 2}, nil)
-	(*c.watches.Load())[scope{kind: "Deployment"}] = &watched{schema.GroupVersionResource{Group: "apps", Version: "v1", Resource: "deployments"}, cache.NewSharedInformer(nil, gateway, 0)}
+	(*c.watches.Load())[scope{kind: "Deployment"}] = reconcile.NewInformer(client, reconcile.Watch{Resource: schema.GroupVersionResource{Group: "apps", Version: "v1", Resource: "deployments"}})
 	want := &unstructured.Unstructured{Object: Template{}.objects(gateway, nil)["Deployment"]}
 
 	var live *unstructured.Unstructured

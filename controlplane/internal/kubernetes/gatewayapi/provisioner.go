@@ -174,13 +174,13 @@ func (c *Provisioner) sync(ctx context.Context, key reconcile.Key) error {
 	u, w := c.cached(key.Kind, key.Namespace, key.Name)
 	switch {
 	case key.Kind == classKind && key.Name == istioClass && w != nil:
-		return c.adoptClass(ctx, w.resource, u)
+		return c.adoptClass(ctx, w.Resource(), u)
 	case key.Kind == classKind && u == nil && w != nil:
-		return c.createClass(ctx, w.resource, mesh.DefaultGatewayClass)
+		return c.createClass(ctx, w.Resource(), mesh.DefaultGatewayClass)
 	case key.Kind == classKind || u == nil: // Kubernetes' garbage collector deletes the objects of deleted Gateways
 		return nil
 	case key.Kind != config.KindAPIGateway:
-		return c.withdrawSecrets(ctx, w.resource, u)
+		return c.withdrawSecrets(ctx, w.Resource(), u)
 	}
 	applying, cancel := context.WithTimeout(ctx, applyTimeout)
 	defer cancel()

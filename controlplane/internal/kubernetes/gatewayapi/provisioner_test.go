@@ -5,26 +5,27 @@ import (
 	"testing"
 
 	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
-	"k8s.io/apimachinery/pkg/runtime/schema"
 	"k8s.io/client-go/tools/cache"
 
 	"isthmus.dev/isthmus/config"
+	"isthmus.dev/isthmus/controlplane/internal/kubernetes/reconcile"
 )
 
-type syncedInformer struct{ cache.SharedInformer }
+type syncedInformer struct{ cache.SharedIndexInformer }
 
 func (syncedInformer) HasSynced() bool { return true }
 
 // preload fills the cache of a kind.
 func (c *caches) preload(t *testing.T, kind string, objects ...*unstructured.Unstructured) {
 	t.Helper()
-	informer := syncedInformer{cache.NewSharedInformer(nil, &unstructured.Unstructured{}, 0)}
+	informer := reconcile.NewInformer(c.client, reconcile.Watch{})
+	informer.SharedIndexInformer = syncedInformer{informer.SharedIndexInformer}
 	for _, u := range objects {
 		if err := informer.GetStore().Add(u); err != nil {
 			t.Fatal(err)
 		}
 	}
-	(*c.watches.Load())[scope{kind: kind}] = &watched{schema.GroupVersionResource{}, informer}
+	(*c.watches.Load())[scope{kind: kind}] = informer
 }
 
 func TestOnlyPermittedSecretsAreShared(t *testing.T) {

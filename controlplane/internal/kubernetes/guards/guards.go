@@ -101,7 +101,7 @@ func (c *Cache) Run(ctx context.Context) {
 			resource, err := reconcile.Served(ctx, c.config.Client, schema.GroupResource{Group: k.Group, Resource: k.Resource()}, "", k.Versions...)
 			switch {
 			case err == nil:
-				informer := c.newInformer(k.Name, resource)
+				informer := c.newInformer(k, resource)
 				next.informers[k.Name] = informer
 				running.Go(func() { informer.RunWithContext(ctx) })
 			case apierrors.IsNotFound(err):
@@ -114,10 +114,10 @@ func (c *Cache) Run(ctx context.Context) {
 	}
 }
 
-func (c *Cache) newInformer(kind string, resource schema.GroupVersionResource) cache.SharedIndexInformer {
+func (c *Cache) newInformer(kind config.Kind, resource schema.GroupVersionResource) cache.SharedIndexInformer {
 	return reconcile.NewInformer(c.config.Client, reconcile.Watch{
-		Resource: resource, Changed: func(_, _ metav1.Object) {},
-		Convert: func(u *unstructured.Unstructured) (any, error) { return convert(kind, u) },
+		Resource: resource, Versions: kind.Versions, Changed: func(_, _ metav1.Object) {},
+		Convert: func(u *unstructured.Unstructured) (any, error) { return convert(kind.Name, u) },
 		Indexers: cache.Indexers{guardIndex: func(o any) ([]string, error) {
 			if o.(*object).guard == nil {
 				return nil, nil

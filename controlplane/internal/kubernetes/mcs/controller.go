@@ -43,6 +43,9 @@ const (
 	syncTimeout = time.Minute
 )
 
+// crdVersions are the usable versions by API group, the preferred one first.
+var crdVersions = map[string][]string{mcsv1.GroupName: {"v1beta1", "v1alpha1"}}
+
 // Config of a Controller.
 type Config struct {
 	Client dynamic.Interface
@@ -115,7 +118,7 @@ func (c *Controller) Run(ctx context.Context) error {
 func (c *Controller) awaitCRDs(ctx context.Context) (imports, exports schema.GroupVersion, ok bool) {
 	served := func(plural string) (schema.GroupVersion, error) {
 		resource := schema.GroupResource{Group: mcsv1.GroupName, Resource: plural}
-		found, err := reconcile.Served(ctx, c.Client, resource, metav1.NamespaceAll, "v1beta1", "v1alpha1")
+		found, err := reconcile.Served(ctx, c.Client, resource, metav1.NamespaceAll, crdVersions[mcsv1.GroupName]...)
 		return found.GroupVersion(), err
 	}
 	for logged := false; ; logged = true {

@@ -89,7 +89,7 @@ func (n *namespaceExports) sync(ctx context.Context, name mesh.ServiceName) erro
 	} else if existing != nil {
 		// The version guards against a user's edit that the cache does not have yet.
 		unchanged := &metav1.Preconditions{UID: &existing.UID, ResourceVersion: &existing.ResourceVersion}
-		err = n.exports.api.Namespace(name.Namespace).Delete(ctx, name.Name, metav1.DeleteOptions{Preconditions: unchanged})
+		err = n.exports.api().Namespace(name.Namespace).Delete(ctx, name.Name, metav1.DeleteOptions{Preconditions: unchanged})
 	}
 	if transient(err) || errors.Is(err, errForeign) {
 		return reconcile.ErrPending

@@ -66,7 +66,7 @@ func TestNamespaceExportsItsServices(t *testing.T) {
 
 		_, err := l.exports.update(t.Context(), l.exports.get(web), func(e *mcsv1.ServiceExport) { e.Annotations[settings.ExportTo.Key] = "x" })
 		l.must(err)
-		l.must(l.services.api.Namespace("shop").Delete(t.Context(), "job", metav1.DeleteOptions{}))
+		l.must(l.services.api().Namespace("shop").Delete(t.Context(), "job", metav1.DeleteOptions{}))
 		l.put("Namespace", "", "shop", on+`"isthmus.dev/export-to": "north"`, "")
 		expect("edits", "db=north own= web=x")
 		l.lead()

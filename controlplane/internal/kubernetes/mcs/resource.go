@@ -37,8 +37,8 @@ type object[T any] interface {
 // resource is a typed cache and client for one kind. It uses the dynamic client, because the typed ones add 20 MB to the binary.
 type resource[T any, P object[T]] struct {
 	kind     schema.GroupVersionKind
-	api      dynamic.NamespaceableResourceInterface
-	informer cache.SharedIndexInformer
+	client   dynamic.Interface
+	informer *reconcile.Informer
 }
 
 // newResource watches the objects that match a label selector, and calls changed for each change.
@@ -46,9 +46,9 @@ func newResource[T any, P object[T]](
 	client dynamic.Interface, version schema.GroupVersion, kind, selector string, changed func(metav1.Object),
 ) *resource[T, P] {
 	served := version.WithResource(strings.ToLower(kind) + "s")
-	r := &resource[T, P]{kind: version.WithKind(kind), api: client.Resource(served)}
+	r := &resource[T, P]{kind: version.WithKind(kind), client: client}
 	r.informer = reconcile.NewInformer(client, reconcile.Watch{
-		Resource: served, Selector: selector,
+		Resource: served, Versions: crdVersions[version.Group], Selector: selector,
 		Indexers: cache.Indexers{byImport: func(o any) ([]string, error) { return []string{importOf(o.(P)).String()}, nil }},
 		Convert:  func(u *unstructured.Unstructured) (any, error) { return r.typed(u, nil) },
 		Changed: func(old, now metav1.Object) {
@@ -60,6 +60,10 @@ func newResource[T any, P object[T]](
 		},
 	})
 	return r
+}
+
+func (r *resource[T, P]) api() dynamic.NamespaceableResourceInterface {
+	return r.client.Resource(r.informer.Resource())
 }
 
 // importOf returns the import that an object's label names.
@@ -110,12 +114,12 @@ func (r *resource[T, P]) ensure(ctx context.Context, name mesh.ServiceName, ours
 		fresh.SetName(name.Name)
 		edit(fresh)
 		created, err := r.write("create", fresh, func(u *unstructured.Unstructured) (*unstructured.Unstructured, error) {
-			return r.api.Namespace(name.Namespace).Create(ctx, u, metav1.CreateOptions{FieldManager: fieldManager})
+			return r.api().Namespace(name.Namespace).Create(ctx, u, metav1.CreateOptions{FieldManager: fieldManager})
 		})
 		if !apierrors.IsAlreadyExists(err) {
 			return created, err
 		}
-		if existing, err = r.typed(r.api.Namespace(name.Namespace).Get(ctx, name.Name, metav1.GetOptions{})); err != nil {
+		if existing, err = r.typed(r.api().Namespace(name.Namespace).Get(ctx, name.Name, metav1.GetOptions{})); err != nil {
 			return nil, fmt.Errorf("read %s %s: %w", r.kind.Kind, name, err)
 		}
 	}
@@ -132,12 +136,12 @@ func (r *resource[T, P]) update(ctx context.Context, existing P, edit func(P), s
 		return existing, nil
 	}
 	return r.write("update", next, func(u *unstructured.Unstructured) (*unstructured.Unstructured, error) {
-		return r.api.Namespace(next.GetNamespace()).Update(ctx, u, metav1.UpdateOptions{FieldManager: fieldManager}, subresource...)
+		return r.api().Namespace(next.GetNamespace()).Update(ctx, u, metav1.UpdateOptions{FieldManager: fieldManager}, subresource...)
 	})
 }
 
 func (r *resource[T, P]) write(verb string, o P, send func(*unstructured.Unstructured) (*unstructured.Unstructured, error)) (P, error) {
-	o.GetObjectKind().SetGroupVersionKind(r.kind)
+	o.GetObjectKind().SetGroupVersionKind(r.informer.Resource().GroupVersion().WithKind(r.kind.Kind))
 	fields, err := runtime.DefaultUnstructuredConverter.ToUnstructured(o)
 	var written P
 	if err == nil {
@@ -151,7 +155,7 @@ func (r *resource[T, P]) write(verb string, o P, send func(*unstructured.Unstruc
 
 // remove deletes an object, unless another one has taken its name.
 func (r *resource[T, P]) remove(ctx context.Context, o metav1.Object) error {
-	err := r.api.Namespace(o.GetNamespace()).Delete(ctx, o.GetName(), *metav1.NewPreconditionDeleteOptions(string(o.GetUID())))
+	err := r.api().Namespace(o.GetNamespace()).Delete(ctx, o.GetName(), *metav1.NewPreconditionDeleteOptions(string(o.GetUID())))
 	if err != nil && !apierrors.IsNotFound(err) {
 		return fmt.Errorf("delete %s %s/%s: %w", r.kind.Kind, o.GetNamespace(), o.GetName(), err)
 	}

@@ -171,7 +171,7 @@ func (c *Controller) removeForeignEndpoints(ctx context.Context, service mesh.Se
 		return fmt.Errorf("delete Endpoints %s: %w", service, err)
 	}
 	selector := fmt.Sprintf("%s=%s,%s!=%s", discoveryv1.LabelServiceName, service.Name, discoveryv1.LabelManagedBy, mesh.SliceManager)
-	foreign, err := c.slices.api.Namespace(service.Namespace).List(ctx, metav1.ListOptions{LabelSelector: selector})
+	foreign, err := c.slices.api().Namespace(service.Namespace).List(ctx, metav1.ListOptions{LabelSelector: selector})
 	if err != nil {
 		return fmt.Errorf("list the EndpointSlices of Service %s: %w", service, err)
 	}
