@@ -214,7 +214,7 @@ test-spire: envoy ## a cluster with a real SPIRE server, which is built first (n
 
 .PHONY: bench
 bench: build ## measure the figures that the documentation quotes
-	go test ./test/bench/... ./test/replicas ./controlplane/analyze ./cmd/isthmus/internal/resource -run '^$$' -bench . -benchtime 1x -timeout 90m
+	go test ./test/bench ./test/bench/compare ./test/replicas ./controlplane/analyze ./cmd/isthmus/internal/resource -run '^$$' -bench . -benchtime 1x -timeout 90m
 	@$(MAKE) figures-telemetry
 
 # The simulation stores its figures in FEDERATION_RESULTS, and plots all stored sizes in an SVG file beside it.
@@ -304,3 +304,4 @@ include hack/kube/kube.mk
 include hack/release/release.mk
 include test/scenarios/scenarios.mk
 include test/bench/compare/compare.mk
+include test/bench/kubecost/kubecost.mk

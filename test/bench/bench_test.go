@@ -44,10 +44,6 @@ func TestMain(m *testing.M) {
 		useFirst(strings.Split(addresses, ","))
 		return
 	}
-	if dir := os.Getenv(bareEnv); dir != "" {
-		serveBare(dir)
-		return
-	}
 	if what := os.Getenv(idleEnv); what != "" {
 		beIdle(what)
 		return

@@ -91,7 +91,7 @@ func crowdedPlane(b *testing.B, members int) (*plane, time.Time) {
 	p.start()
 	p.cluster.Found()
 	p.stop()
-	all := crowd.New(b, crowd.Config{Dir: p.dir, Members: members, Services: 10, Callers: 3, Failing: 97})
+	all := crowd.New(b, crowd.Config{Dir: p.dir, Members: members, Services: 10, Callers: 3, Failing: 97, Importing: true})
 	all.Call(time.Now(), time.Minute)
 	p.start()
 	p.cluster.Ready()

@@ -109,12 +109,11 @@ func (f *fleet) bytes() int {
 
 // news is what proxies hear of the target's endpoints.
 type news struct {
-	mu        sync.Mutex // guards below
-	assigned  []*anypb.Any
-	at        []time.Time
-	resources int // of any kind, at all proxies
-	heard     int
-	all       chan struct{} // closed when each has heard; nil: nobody waits
+	mu       sync.Mutex // guards below
+	assigned []*anypb.Any
+	at       []time.Time
+	heard    int
+	all      chan struct{} // closed when each has heard; nil: nobody waits
 }
 
 func newNews(n int) *news { return &news{assigned: make([]*anypb.Any, n), at: make([]time.Time, n)} }
@@ -124,7 +123,6 @@ func (n *news) observer(i int) func(xds.Response, time.Time) {
 	return func(response xds.Response, at time.Time) {
 		n.mu.Lock()
 		defer n.mu.Unlock()
-		n.resources += len(response.Resources) + len(response.Removed)
 		if response.TypeURL != xds.EndpointType {
 			return
 		}
@@ -148,15 +146,14 @@ func (n *news) observer(i int) func(xds.Response, time.Time) {
 func (n *news) expect() <-chan struct{} {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	n.heard, n.resources, n.all = 0, 0, make(chan struct{})
+	n.heard, n.all = 0, make(chan struct{})
 	clear(n.assigned)
 	return n.all
 }
 
 // endpointChange is one change, from the report of the instance's agent to the last proxy.
 type endpointChange struct {
-	took      time.Duration
-	resources int // sent to all proxies together
+	took time.Duration
 }
 
 // change changes the health of the first instance of the target and waits until every proxy has the endpoints that follow.
@@ -173,7 +170,7 @@ func (f *fleet) change(ctx context.Context, ready bool, want int) endpointChange
 	f.news.check(f.b, want)
 	f.news.mu.Lock()
 	defer f.news.mu.Unlock()
-	c := endpointChange{resources: f.news.resources}
+	c := endpointChange{}
 	for _, at := range f.news.at {
 		c.took = max(c.took, at.Sub(start))
 	}

@@ -27,11 +27,9 @@ import (
 var (
 	services = flag.Int("services", 1000, "services of a control plane")
 	pods     = flag.Int("pods", 10, "instances of each service")
-	wide     = flag.Int("wide", 100, "instances of each service where there are many")
 	sidecars = flag.Int("proxies", 200, "proxies that are connected")
 	changes  = flag.Int("changes", 50, "endpoint changes that are measured")
 	imports  = flag.Int("imports", 10_000, "services that another cluster exports")
-	growth   = flag.String("growth", "100,1000,10000", "numbers of services at which the growth of an update is measured")
 )
 
 // namespaces is over how many namespaces services and their instances are spread.
@@ -165,7 +163,6 @@ func (p *plane) start() {
 	}
 	defer func() { _ = log.Close() }()
 	p.cmd = exec.Command(program(p.b, "isthmus-controlplane"), append([]string{"--dir", p.dir, "--run", p.run, "--agent-return", "1h"}, p.args...)...)
-	p.cmd.Env = append(os.Environ(), "GODEBUG=gctrace=1")
 	p.cmd.Stdout, p.cmd.Stderr = log, log
 	if err := p.cmd.Start(); err != nil {
 		p.b.Fatal(err)
@@ -234,48 +231,7 @@ func resident(b *testing.B, pid int) (now, peak float64) {
 	return now, peak
 }
 
-// allocated is how much memory the program has ever allocated, in MB, up to its last garbage collection, and how many
-// collections there were: it says at each of them what the heap had grown to, and what was left of it (GODEBUG=gctrace).
-func (p *plane) allocated() (mb float64, collections int) {
-	p.b.Helper()
-	text, err := os.ReadFile(p.log())
-	if err != nil {
-		p.b.Fatal(err)
-	}
-	return collected(string(text))
-}
-
-// collected reads the lines of gctrace, "gc 5 @0.1s 2%: … 4->5->2 MB, …": at the start, at the end, what is left.
-func collected(log string) (mb float64, collections int) {
-	left := 0.0
-	for row := range strings.Lines(log) {
-		if !strings.HasPrefix(row, "gc ") {
-			continue
-		}
-		for part := range strings.SplitSeq(row, ", ") {
-			heap := strings.Split(strings.TrimSuffix(part, " MB"), "->")
-			if len(heap) != 3 || !strings.HasSuffix(part, " MB") {
-				continue
-			}
-			end, _ := strconv.ParseFloat(heap[1], 64)
-			mb += end - left
-			left, _ = strconv.ParseFloat(heap[2], 64)
-			collections++
-		}
-	}
-	return mb, collections
-}
-
 // within is a context for one wait.
 func within(b *testing.B) (context.Context, context.CancelFunc) {
 	return context.WithTimeoutCause(b.Context(), wait, fmt.Errorf("not after %s", wait))
-}
-
-func TestCollected(t *testing.T) {
-	mb, n := collected("noise\n" +
-		"gc 1 @0.012s 1%: 0.015+0.44+0.003 ms clock, 0.03+0.1/0.3/0.2+0.006 ms cpu, 4->5->2 MB, 4 MB goal, 0 MB stacks, 0 MB globals, 2 P\n" +
-		"gc 2 @0.020s 1%: 0.015+0.44+0.003 ms clock, 0.03+0.1/0.3/0.2+0.006 ms cpu, 8->9->3 MB, 4 MB goal, 0 MB stacks, 0 MB globals, 2 P\n")
-	if mb != 5+7 || n != 2 {
-		t.Errorf("%v MB in %d collections, want 5 and then 7 in 2", mb, n)
-	}
 }

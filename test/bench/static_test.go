@@ -214,3 +214,10 @@ func (f figures) reportQuartiles(b *testing.B, before float64, spread ...string)
 	}
 	medians.report(b, before)
 }
+
+func write(b *testing.B, path string, text []byte) {
+	b.Helper()
+	if err := os.WriteFile(path, text, 0o600); err != nil {
+		b.Fatal(err)
+	}
+}

@@ -51,6 +51,8 @@ type Config struct {
 	Servers, Clients []Peer
 	// Watched is one of Hosts, whose endpoint updates Status reports separately.
 	Watched mesh.Host
+	// Observe, if set, is called with each xDS resource that arrives.
+	Observe func(typeURL, name string, body []byte)
 }
 
 // Status is what a Sidecar has done so far.
@@ -138,6 +140,15 @@ func Redeem(ctx context.Context, controlPlane transport.Address, token []byte) (
 		return nil, err
 	}
 	return anonymous.issue(ctx, controlPlane, &workload.IssueRequest{TokenId: t.GetId(), TokenSecret: t.GetSecret()})
+}
+
+// Enroll exchanges a pod's service account token for a certificate.
+func Enroll(ctx context.Context, at transport.Address, anchorPEM []byte, controlPlane, token string) (*Identity, error) {
+	anonymous, err := newIdentity(nil, anchorPEM, controlPlane)
+	if err != nil {
+		return nil, err
+	}
+	return anonymous.issue(ctx, at, &workload.IssueRequest{ServiceAccountToken: token})
 }
 
 func newIdentity(certificate *tls.Certificate, anchorPEM []byte, controlPlane string) (*Identity, error) {

@@ -53,6 +53,9 @@ func (s *Sidecar) sendMetrics(ctx context.Context, conn *grpc.ClientConn, c *cou
 	}
 	report := metrics.NewSpeaker(c.id).Report(time.Now(), s.batch())
 	return eachFlush(ctx, func() error {
+		if len(report.Counts) == 0 {
+			return nil // as an agent without traffic
+		}
 		c.number++
 		_ = reports.Send(&workload.TrafficReport{ // Recv reports a broken stream
 			Counting: report.Counting, Number: c.number, OverMs: report.OverMs, Series: report.Series, Counts: report.Counts,

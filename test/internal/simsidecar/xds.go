@@ -88,6 +88,9 @@ func (s *Sidecar) firstRequests(client *xds.Client) (messages []*discoveryv3.Del
 func (s *Sidecar) receive(client *xds.Client, m *discoveryv3.DeltaDiscoveryResponse) error {
 	size, response, watched := proto.Size(m), stream.Response(m), false
 	for _, r := range response.Resources {
+		if s.config.Observe != nil {
+			s.config.Observe(response.TypeURL, r.Name, r.Body.Value)
+		}
 		r.Body.Value = nil
 		watched = watched || response.TypeURL == xds.EndpointType && r.Name == fmt.Sprintf("outbound|%d||%s", Port, s.config.Watched)
 	}
