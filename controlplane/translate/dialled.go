@@ -87,15 +87,24 @@ func dialledName(p *mesh.DialledPort) string {
 
 // chosen says which chain a connection takes, by the address and port that it is for: the default one where nothing is said.
 func chosen(d *mesh.Dialled) *xdsmatcherv3.Matcher {
-	list := []*xdsmatcherv3.Matcher_MatcherList_FieldMatcher{within(take(BlackHole), mesh.Virtual, loopback)}
-	for _, same := range alike(d) {
+	return firstOf(nil, append([]*branch{within(take(BlackHole), mesh.Virtual, loopback)}, dialledBranches(d, dialledName)...)...)
+}
+
+// UnloadedEndpoints returns [OnDemand.Unloaded] for all headless endpoints that a sidecar may reach.
+func UnloadedEndpoints(d *mesh.Dialled) *Ranges {
+	return &Ranges{branches: dialledBranches(d, func(*mesh.DialledPort) string { return xds.OnDemandCluster })}
+}
+
+// dialledBranches select a chain for each endpoint.
+func dialledBranches(d *mesh.Dialled, chainOf func(*mesh.DialledPort) string) (list []*branch) {
+	for _, same := range alike(d, chainOf) {
 		ports := map[string]*xdsmatcherv3.Matcher_OnMatch{}
 		for target, chain := range same.chains {
 			ports[strconv.FormatUint(uint64(target), 10)] = take(chain)
 		}
 		list = append(list, within(nested(byPort(nil, ports)), same.addresses...))
 	}
-	return firstOf(nil, list...)
+	return list
 }
 
 // within is what becomes of connections to addresses in some ranges.
@@ -118,7 +127,7 @@ type dialledAlike struct {
 	chains    map[uint32]string
 }
 
-func alike(d *mesh.Dialled) []dialledAlike {
+func alike(d *mesh.Dialled, chainOf func(*mesh.DialledPort) string) []dialledAlike {
 	if d == nil {
 		return nil
 	}
@@ -129,7 +138,7 @@ func alike(d *mesh.Dialled) []dialledAlike {
 			if chains[a] == nil {
 				chains[a] = map[uint32]string{}
 			}
-			chains[a][p.Target] = dialledName(p)
+			chains[a][p.Target] = chainOf(p)
 		}
 	}
 	var out []dialledAlike

@@ -27,6 +27,10 @@ type OnDemand struct {
 	Closed     bool
 	Dialled    *mesh.Dialled
 	Ranges     *Ranges
+	// Loaded are the headless endpoints to which the agent may return a connection; nil if it cannot load headless Services.
+	// Unloaded sends it the connections to those that Dialled lacks; nil if Dialled has them all.
+	Loaded   *mesh.Dialled
+	Unloaded *Ranges
 	// Load are the networks whose connections go to the agent if they have no listener. Without any, the way through the agent
 	// still exists, so that the connections which took it stay open.
 	Load []netip.Prefix
@@ -49,29 +53,37 @@ func (o OnDemand) Resources() Resources {
 	if o.Entries && len(o.Load) == 0 {
 		o.Load = []netip.Prefix{mesh.Virtual}
 	}
+	// The branches for headless endpoints are more specific, and a ServiceEntry's range must not take a Service's traffic.
+	list := first.FilterChainMatcher.GetMatcherList()
+	before := len(list.Matchers)
+	if o.Ranges != nil {
+		before -= len(o.Ranges.branches)
+	}
 	if len(o.Load) > 0 {
-		// The branches for headless endpoints are more specific, and a ServiceEntry's range must not take a Service's traffic.
-		list := first.FilterChainMatcher.GetMatcherList()
-		before := len(list.Matchers)
-		if o.Ranges != nil {
-			before -= len(o.Ranges.branches)
-		}
 		list.Matchers[0] = within(take(BlackHole), loopback) // virtual IPs are in Load
 		list.Matchers = slices.Insert(list.Matchers, before, o.toAgent())
+	}
+	if o.Unloaded != nil {
+		list.Matchers = slices.Insert(list.Matchers, before, o.Unloaded.branches...)
 	}
 	if o.ByHost {
 		out.add(xds.ClusterType, byhost.Splitter, splitterCluster())
 		out.add(xds.ListenerType, byhost.Splitter, splitterListener(o.Closed))
 	}
-	if list := first.FilterChainMatcher.GetMatcherList(); o.ByHost && len(o.NamedPorts) > 0 {
+	if o.ByHost && len(o.NamedPorts) > 0 {
 		list.Matchers = append(list.Matchers, namedPorts(o.NamedPorts))
 	}
 	out.add(xds.ListenerType, OutboundListener, first)
 
 	loaded := &listenerv3.Listener{DefaultFilterChain: agentChain()}
+	if o.Loaded != nil { // it has a chain and a matcher even without endpoints, so that Envoy updates it in place
+		same := catchAllListener(o.Self, o.Federation, o.Closed, o.Loaded, nil)
+		loaded.FilterChains, loaded.FilterChainMatcher = same.FilterChains, same.FilterChainMatcher
+		loaded.FilterChainMatcher.GetMatcherList().Matchers[0] = within(take(BlackHole), loopback)
+	}
 	out.add(xds.ListenerType, xds.LoadedListener, fromAgent(loaded, xds.LoadedListener, xds.LoadedSocket))
 	var dialled *mesh.Dialled
-	if o.Entries { // a real address may be that of a headless Service's pod
+	if o.Entries && o.Loaded == nil { // a real address may be that of a headless Service's pod
 		dialled = o.Dialled
 	}
 	unlisted := catchAllListener(o.Self, o.Federation, o.Closed, dialled, o.Ranges)

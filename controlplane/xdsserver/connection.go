@@ -15,12 +15,12 @@ type connection struct {
 	id     mesh.ProxyID
 	proxy  *proxy
 	number uint64 // see proxy.latest
-	waker  waker
+	waker  *waker
 	greet  func()
 
 	demand    demand
-	selection build.Selection
-	seen      *build.Plan
+	selection *build.Selection // never nil, and never changed
+	selected  bool             // false while it waits for its first configuration
 	takesAll  bool
 	poll      *time.Timer // runs while a host is held
 	course    *course
@@ -29,34 +29,40 @@ type connection struct {
 
 // state is stream.Source.State.
 func (c *connection) state() (state xds.State, ok bool) {
+	c.waker.resting.Store(nil) // before the plan is read, so that any later one wakes the stream
+	concerned := c.waker.concerned.Swap(false)
 	plan := c.plan.Load()
 	if plan == nil || !plan.Serves() || !c.demand.started {
 		return xds.State{}, false
 	}
 	c.greet()
-	if c.seen != nil && c.seen != plan {
+	if c.selected && concerned {
 		c.course.changed(c.cfg.Now())
 	}
-	c.seen = plan
+	c.selected = true
 	held := c.release(&c.demand, plan)
 	if c.stopPolling(); len(held) > 0 {
 		c.poll = time.AfterFunc(holdPoll, c.waker.wake)
 	}
-	state, c.selection = plan.Select(c.id, c.demand.current, c.selection)
+	state, selection := plan.Select(c.id, c.demand.current, *c.selection)
+	c.selection = &selection
 	if all := c.selection.TakesAll(); all != c.takesAll {
 		c.takesAll = all
 		c.setTakesAll(c.waker, all)
 	}
 	if c.takesAll && c.selection.Incomplete() {
-		c.seen = nil // the plans that it waits for are no changes
+		c.selected = false // the plans that it waits for are no changes
 		return xds.State{}, false
 	}
-	state = c.rejected.Apply(quarantine.Source{Proxy: c.id, Plan: *plan, Demand: c.demand.current, Selection: c.selection}, state)
-	c.demand.selected(c.selection)
+	state = c.rejected.Apply(quarantine.Source{Proxy: c.id, Plan: *plan, Demand: c.demand.current, Selection: selection}, state)
+	c.demand.selected(selection)
 	if c.id.Kind == mesh.Edge { // it has every import, and subscribes only to report their use
 		held = append(held, c.demand.usedHosts()...)
 	}
-	c.recordHosts(c.id, c.proxy, c.number, c.selection, held)
+	c.recordHosts(c.id, c.proxy, c.number, selection, held)
+	if c.poll == nil && c.rejected.Idle() {
+		c.waker.resting.Store(&resting{c.selection, c.cfg.Now()})
+	}
 	return state, !c.selection.Incomplete()
 }
 

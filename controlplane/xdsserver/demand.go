@@ -9,8 +9,11 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
+	"isthmus.dev/isthmus/api/workload"
 	"isthmus.dev/isthmus/controlplane/translate"
 	"isthmus.dev/isthmus/controlplane/translate/build"
+	"isthmus.dev/isthmus/internal/hostindex"
+	"isthmus.dev/isthmus/internal/shallow"
 	"isthmus.dev/isthmus/mesh"
 	"isthmus.dev/isthmus/mesh/traffic"
 	"isthmus.dev/isthmus/xds"
@@ -24,6 +27,9 @@ const (
 	// maxRetained limits the members that a returning sidecar reports. A federation has at most 1,000.
 	maxRetained = 1 << 10
 )
+
+// noAnswer is what control planes up to 0.5.0 send for hostindex.HeadlessKey. Encoding an empty message cannot fail.
+var noAnswer, _ = xds.New("", &workload.OnDemand{})
 
 // demand tracks which hosts the client of one stream has requested. It is owned by the stream.
 type demand struct {
@@ -71,7 +77,8 @@ func (d *demand) request(req xds.Request) (xds.Request, error) {
 	if first {
 		next = d.initial(req.InitialVersions)
 	} else {
-		next = build.Demand{Keys: maps.Clone(d.current.Keys), Guarded: d.current.Guarded, Retained: d.current.Retained}
+		next = *d.current
+		next.Keys = maps.Clone(next.Keys)
 	}
 	for _, key := range req.Unsubscribe {
 		delete(next.Keys, key)
@@ -101,6 +108,7 @@ func (d *demand) request(req xds.Request) (xds.Request, error) {
 func (d *demand) initial(versions map[string]string) build.Demand {
 	out := build.Demand{Keys: map[string]bool{}}
 	_, out.Guarded = versions[xds.OnDemandIndex]
+	out.AllHeadless = versions[hostindex.HeadlessKey] == noAnswer.Version
 	for key := range versions {
 		if isKey(key) && len(out.Keys) < maxKeys/2 {
 			out.Keys[key] = false
@@ -139,21 +147,43 @@ func (d *demand) takeOutdated() bool {
 	return was
 }
 
-// selected notes what the client is being sent.
+// selected notes what the client is being sent. A headless Service stays until the agent drops it, even if it is no longer
+// preloaded: unlike the removal of a listener, that of a filter chain is not announced.
 func (d *demand) selected(s build.Selection) {
-	if s.OnDemand() && !d.current.Guarded {
-		d.current = &build.Demand{Keys: d.current.Keys, Guarded: true, Retained: d.current.Retained}
+	if d.current == nil || s.Incomplete() {
+		return
+	}
+	next := *d.current
+	headless, all := s.Headless()
+	next.Guarded, next.AllHeadless = next.Guarded || s.OnDemand(), all && next.Keys[hostindex.HeadlessKey]
+	for _, host := range headless {
+		if _, held := next.Keys[string(host)]; held {
+			continue
+		}
+		if len(next.Keys) == len(d.current.Keys) {
+			next.Keys = maps.Clone(next.Keys)
+		}
+		next.Keys[string(host)] = false
+	}
+	if !shallow.Equal(next, *d.current) {
+		d.current = new(next)
 	}
 }
 
 // observed ends the guard of a sidecar that no longer loads hosts on demand, once it has them all. Until then a connection to a
 // missing listener would pass through without mTLS.
 func (d *demand) observed(s build.Selection, types []xds.TypeStatus) {
+	// An agent subscribes to the headless Services in use before it acknowledges that it loads on demand.
+	reported := func(t xds.TypeStatus) bool { return t.TypeURL == xds.OnDemandType && t.Synced }
+	if s.OnDemand() && !s.TakesAll() && d.current.AllHeadless && slices.ContainsFunc(types, reported) {
+		d.current, d.outdated = new(*d.current), true
+		d.current.AllHeadless = false
+	}
 	if d.current == nil || !d.current.Guarded || s.OnDemand() || s.Incomplete() || len(types) <= len(xds.Types) {
 		return
 	}
 	if !slices.ContainsFunc(types, func(t xds.TypeStatus) bool { return !t.Settled && t.TypeURL != xds.EndpointType }) {
-		d.current, d.outdated = &build.Demand{Keys: d.current.Keys}, true
+		d.current, d.outdated = &build.Demand{Keys: d.current.Keys, AllHeadless: d.current.AllHeadless}, true
 	}
 }
 

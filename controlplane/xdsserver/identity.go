@@ -17,6 +17,7 @@ import (
 type Client struct {
 	ID mesh.ProxyID
 	// Still is asked after each new plan, for this cluster may have got another name; its error ends the stream.
+	// It may be called concurrently.
 	Still func() error
 }
 

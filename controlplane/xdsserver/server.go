@@ -84,7 +84,7 @@ func (c *Config) Validate() error {
 type Server struct {
 	cfg     Config
 	plan    atomic.Pointer[build.Plan]
-	streams streams // woken after each new plan
+	streams streams // woken by the plans that concern them
 	// federation replaces Config.Options.Federation; nil: nothing does.
 	federation atomic.Pointer[string]
 	moved      bell.Bell // rung when federation changes, or whether a stream takes every host
@@ -137,7 +137,7 @@ func New(cfg Config) (*Server, error) {
 	if cfg.Now == nil {
 		cfg.Now = time.Now
 	}
-	return &Server{cfg: cfg, proxies: map[mesh.ProxyID]*proxy{}, users: map[mesh.Host]int{}, streams: streams{open: map[waker]bool{}}}, nil
+	return &Server{cfg: cfg, proxies: map[mesh.ProxyID]*proxy{}, users: map[mesh.Host]int{}, streams: streams{open: map[*waker]bool{}}}, nil
 }
 
 const (
@@ -170,6 +170,7 @@ func (s *Server) Run(ctx context.Context) error {
 				break
 			}
 			begun, news := time.Now(), !plan.Of(snapshot)
+			before := plan
 			if address := s.federation.Load(); address != nil {
 				plan = plan.WithFederation(*address)
 			}
@@ -181,8 +182,10 @@ func (s *Server) Run(ctx context.Context) error {
 			s.plan.Store(&next)
 			plan, most = next, few
 			done := plan.Behind() == 0
-			if now := s.cfg.Now(); news || done || now.Sub(told) >= pace {
-				s.streams.wakeAll()
+			now := s.cfg.Now()
+			wake := news || done || now.Sub(told) >= pace
+			s.streams.notify(plan.Concerns(before), now, wake)
+			if wake {
 				told = now
 			}
 			if done {
@@ -235,7 +238,8 @@ func (s *Server) DeltaAggregatedResources(client stream.ServerStream) error {
 	var rejected quarantine.Quarantine
 	// A proxy that returns with the current configuration gets no response. The headers tell it that it is served.
 	greet := sync.OnceFunc(func() { _ = client.SendHeader(nil) }) // Serve notices a broken stream
-	c := &connection{Server: s, id: id, proxy: p, number: number, waker: s.streams.add(), greet: greet, course: &course, rejected: &rejected}
+	c := &connection{Server: s, id: id, proxy: p, number: number, waker: s.streams.add(who), greet: greet, course: &course, rejected: &rejected}
+	c.selection = &build.Selection{}
 	c.demand.inherit = func() []mesh.Host { return s.inherit(p) }
 	defer c.close()
 	return stream.Serve(passing{client, introduce, s.cfg.Meter.Refused}, stream.Source{
@@ -247,7 +251,7 @@ func (s *Server) DeltaAggregatedResources(client stream.ServerStream) error {
 			}
 			return nil
 		},
-		Changed: c.waker,
+		Changed: c.waker.signal,
 		// Small responses, each waiting for the one before: hundreds of proxies that come at once need little memory.
 		Session: xds.Config{Authoritative: true, MaxResources: 100},
 		Sent:    func(r xds.Response) { s.cfg.Meter.Pushed(r.TypeURL) },
@@ -262,7 +266,7 @@ func (s *Server) DeltaAggregatedResources(client stream.ServerStream) error {
 				s.cfg.Meter.Converged(took)
 				log.Debug("proxy is up to date", "took", took)
 			}
-			c.demand.observed(c.selection, types)
+			c.demand.observed(*c.selection, types)
 			rejected.Observe(types)
 			s.report(id, p, number, rejected.Status(types), rejected.Rejections())
 		},

@@ -1,19 +1,40 @@
 package xdsserver
 
 import (
+	"maps"
+	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
+
+	"isthmus.dev/isthmus/controlplane/translate/build"
+	"isthmus.dev/isthmus/mesh"
 )
 
 // keepAllFor is how long the plan keeps every host translated after the last stream that needed it. Proxies reconnect sooner.
 const keepAllFor = time.Minute
 
-// waker makes one stream read the plan again.
-type waker chan struct{}
+// longestRest is the age at which any change wakes a stream, because its selection keeps parts of an old plan in memory.
+const longestRest = 5 * time.Minute
 
-func (w waker) wake() {
+// waker makes one stream read the plan again.
+type waker struct {
+	client Client
+	signal chan struct{}
+	// resting is nil while every new plan concerns the stream. concerned is set if one has, since the stream last read a plan.
+	resting   atomic.Pointer[resting]
+	concerned atomic.Bool
+}
+
+// resting is what a stream has last selected, and when.
+type resting struct {
+	selection *build.Selection
+	since     time.Time
+}
+
+func (w *waker) wake() {
 	select {
-	case w <- struct{}{}:
+	case w.signal <- struct{}{}:
 	default:
 	}
 }
@@ -22,36 +43,45 @@ func (w waker) wake() {
 type streams struct {
 	mu sync.Mutex
 	// open is true for the streams whose proxies take every host; takers counts those.
-	open   map[waker]bool
+	open   map[*waker]bool
 	takers int
 	// lastTaker is when the last of them closed or began to load on demand.
 	lastTaker time.Time
 }
 
-func (s *streams) add() waker {
+func (s *streams) add(client Client) *waker {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	w := make(waker, 1)
+	w := &waker{client: client, signal: make(chan struct{}, 1)}
 	s.open[w] = false
 	return w
 }
 
-func (s *streams) remove(w waker) {
+func (s *streams) remove(w *waker) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	delete(s.open, w)
 }
 
-func (s *streams) wakeAll() {
+// notify marks the streams that a step concerns, and those that must end. With wake set, it also wakes all that are marked.
+// Every step must pass through it, after its plan has been stored.
+func (s *streams) notify(concerns func(mesh.ProxyID, *build.Selection) bool, now time.Time, wake bool) {
 	s.mu.Lock()
-	defer s.mu.Unlock()
-	for w := range s.open {
-		w.wake()
+	open := slices.AppendSeq(make([]*waker, 0, len(s.open)), maps.Keys(s.open))
+	s.mu.Unlock()
+	for _, w := range open {
+		r := w.resting.Load()
+		if r == nil || now.Sub(r.since) >= longestRest || concerns(w.client.ID, r.selection) || wake && w.client.Still() != nil {
+			w.concerned.Store(true)
+		}
+		if wake && w.concerned.Load() {
+			w.wake()
+		}
 	}
 }
 
 // setTakesAll records whether a stream needs every host, and tells Run if the plan must change, now or later.
-func (s *Server) setTakesAll(w waker, all bool) {
+func (s *Server) setTakesAll(w *waker, all bool) {
 	open := &s.streams
 	open.mu.Lock()
 	defer open.mu.Unlock()

@@ -192,3 +192,8 @@ func (q *Quarantine) Status(status []xds.TypeStatus) []xds.TypeStatus {
 	}
 	return status
 }
+
+// Idle reports whether Apply returns its argument, whatever objects the plan has.
+func (q *Quarantine) Idle() bool {
+	return q.search == nil && !slices.ContainsFunc(q.entries[:], func(entries map[string]*entry) bool { return len(entries) > 0 })
+}

@@ -68,11 +68,6 @@ func routesOnlyHost(s *world.Snapshot, self translate.Self, host mesh.Host) *tra
 	return h
 }
 
-func sameAliases(a, b *translate.Host) bool {
-	return a.RoutesOnly == b.RoutesOnly && a.AliasOf == b.AliasOf && slices.Equal(a.AliasedTargets, b.AliasedTargets) &&
-		slices.EqualFunc(a.Aliases, b.Aliases, sameShape)
-}
-
 // markRoutesOnly reports the hosts that have only routes, or depend on one, and that may have changed.
 func (st *step) markRoutesOnly(changed func(mesh.Host)) {
 	old, now := st.old, st.new
@@ -96,7 +91,7 @@ func (st *step) markRoutesOnly(changed func(mesh.Host)) {
 	for name := range pmap.Diff(old.Services, now.Services) {
 		due = append(append(due, routedhost.Siblings(old, name.LocalHost())...), routedhost.Siblings(now, name.LocalHost())...)
 	}
-	if old.Mesh != now.Mesh {
+	if st.everyHost {
 		due = slices.AppendSeq(slices.AppendSeq(due, now.Rules.Keys()), now.Aliases.ByName.Keys())
 	}
 	for _, host := range due {

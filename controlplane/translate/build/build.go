@@ -19,6 +19,7 @@
 //
 // The files: host.go makes the resources of one host, layers.go keeps the parts, own.go is what one workload has alone, chosen.go that of it which rules choose by labels, gateway.go is
 // the east-west gateway's, edge.go the edge proxy's, ingress.go those for callers from outside,
+// catchall.go the listener that every connection passes, tracking.go and changes.go find what has changed and for whom,
 // machinenames.go the DNS records of Services for machines, told.go is how calls are counted, logged and traced.
 package build
 
@@ -55,6 +56,7 @@ type Plan struct {
 	options translate.Options
 	seen    *world.Snapshot
 	self    translate.Self
+	epoch   *epoch
 	// hosts are those that were built, as they were built; referrers are, by host, those whose rules name it.
 	hosts     pmap.Map[mesh.Host, built]
 	referrers pmap.Map[mesh.Host, hostSet]
@@ -126,7 +128,7 @@ func (p Plan) Advance(s *world.Snapshot, most int) Plan {
 	st.seen = s
 	st.retell()
 	st.membership()
-	st.rest()
+	st.renewDialled()
 	st.countRewrites()
 	st.mark()
 	st.take(most)
@@ -147,13 +149,14 @@ func (p Plan) emptied(s *world.Snapshot) Plan {
 // For is what a proxy is to have. own is what it had of its own, from an earlier call for the same proxy, and is shared
 // where it is the same; the zero Own if there is none. For a sidecar, a plan without all hosts translates them on each call.
 func (p Plan) For(id mesh.ProxyID, own Own) (xds.State, Own) {
-	if id.Kind == mesh.Sidecar && p.Serves() {
-		p = p.withEveryHost()
+	if id.Kind != mesh.Sidecar || !p.Serves() {
+		return p.layered(id, own)
 	}
-	return p.layered(id, own)
+	state, own := p.withEveryHost().layered(id, own)
+	return xds.Union(state, p.catchAlls(own.rest).plain()), own
 }
 
-// layered is For with only the hosts that the layers have.
+// layered is For with only the hosts that the layers have, and without the catch-all listener.
 func (p Plan) layered(id mesh.ProxyID, own Own) (xds.State, Own) {
 	switch {
 	case p.seen == nil || p.seen.Identity == nil:
@@ -179,5 +182,5 @@ func (p Plan) layered(id mesh.ProxyID, own Own) (xds.State, Own) {
 	calls = p.tell(id.Workload(), own.denialNames, calls)
 	own.calls = calls
 	return xds.Union(p.addressLayers.common, p.addressLayers.namespaces[own.view], p.layers.common, p.layers.zone(own.zone), p.layers.namespaces[own.view],
-		p.layers.places[place{own.view, own.zone}], own.state, own.chosen.state, own.chosen.secrets, own.outbound, calls.state, p.serviceRecords.of(own.workload)), own
+		p.layers.places[place{own.view, own.zone}], own.state, own.chosen.state, own.chosen.secrets, calls.state, p.serviceRecords.of(own.workload)), own
 }

@@ -41,7 +41,7 @@ func (p Plan) choose(w *mesh.Workload, view string, had Own) chosen {
 	next.labelled, next.credentials = p.labelled, p.seen.Credentials
 	before := had.chosen.labelled
 	rekeyed := !had.chosen.credentials.Same(p.seen.Credentials) && slices.ContainsFunc(slices.Collect(maps.Values(next.hosts)), func(s *forSome) bool { return len(s.shown) > 0 })
-	if had.workload == nil || had.view != view || !sameClient(had.workload, w) || !maps.Equal(had.workload.Labels, w.Labels) || rekeyed {
+	if had.epoch != p.epoch || had.view != view || !sameWorkload(had.workload, w) || rekeyed {
 		next.state, next.secrets, next.hosts, before = xds.State{}, xds.State{}, nil, pmap.Map[mesh.Host, built]{}
 	}
 	if before.Same(p.labelled) {
@@ -72,10 +72,6 @@ func (p Plan) choose(w *mesh.Workload, view string, had Own) chosen {
 	}
 	next.state, next.secrets = c.apply(next.state), p.secrets(w, next.hosts)
 	return next
-}
-
-func sameClient(a, b *mesh.Workload) bool {
-	return a.Zone == b.Zone && a.Node == b.Node && a.ServiceAccount == b.ServiceAccount
 }
 
 // Shows finds what the workloads of a namespace may show to servers outside: secrets of their own namespace, and of no other.

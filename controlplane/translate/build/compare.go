@@ -36,7 +36,8 @@ func Compare(before, after Plan) Comparison {
 	}
 	before, after = before.withPlaced(reshaped), after.withPlaced(reshaped)
 	outbound := !before.layers.sameListeners(after.layers) || !before.addressLayers.sameListeners(after.addressLayers) ||
-		chosenDiffers || before.ranged != after.ranged || before.seen.Scopes != after.seen.Scopes
+		chosenDiffers || before.ranged != after.ranged || before.seen.Scopes != after.seen.Scopes ||
+		catchAllOf(before.seen) != catchAllOf(after.seen)
 	if outbound && relabels(before.seen, after.seen) { // other rules may apply to its calls of any host
 		before, after = before.withEveryHost(), after.withEveryHost()
 	}
@@ -108,7 +109,8 @@ func (c Comparison) Outbound(name mesh.WorkloadName) (before, after xds.State) {
 		had := own
 		own = p.inputs(name, had)
 		p.clientSide(&own, name.Namespace, had)
-		return xds.Union(p.addressLayers.common, p.addressLayers.namespaces[own.view], p.layers.common, p.layers.namespaces[own.view], own.chosen.state, own.outbound)
+		return xds.Union(p.addressLayers.common, p.addressLayers.namespaces[own.view], p.layers.common, p.layers.namespaces[own.view], own.chosen.state,
+			p.catchAlls(own.rest).plain())
 	}
 	return of(c.before), of(c.after)
 }

@@ -38,7 +38,7 @@ type index struct {
 	entries    pmap.Map[mesh.Host, placed]
 	// base is the part of the common layer that belongs to no host and no member.
 	base xds.State
-	// catchAlls caches an xds.State for each catchAllKey.
+	// catchAlls has the *catchAlls of each catchAll.
 	catchAlls *sync.Map
 }
 
@@ -67,7 +67,7 @@ func (st *step) reindex(before Plan) {
 		x.base = c.apply(xds.State{})
 	}
 	portsChanged := st.trackByHost(before.hosts)
-	if catchAllChanged || portsChanged || rangesChanged || before.ranged != st.ranged || st.old.Scopes != st.new.Scopes {
+	if catchAllChanged || portsChanged || rangesChanged || before.ranged != st.ranged || st.everyHost {
 		x.catchAlls = &sync.Map{}
 	}
 }
@@ -175,29 +175,4 @@ func (st *step) trackEntryNames() {
 		entries.Put(name, &placed{common: namesByType(m.common), namespaces: variants(m)})
 	}
 	x.entries, x.entryNames = entries.Map(), changes.apply(x.entryNames, nil)
-}
-
-// catchAllKey is what the catch-all listener of a sidecar depends on, apart from the index.
-type catchAllKey struct {
-	catchAll
-	load, entries, byHost bool
-}
-
-// onDemandCatchAll returns the catch-all listener and the way through the agent. load is whether the listener uses that way.
-func (p Plan) onDemandCatchAll(key catchAllKey, except []netip.Addr) xds.State {
-	if cached, ok := p.index.catchAlls.Load(key); ok && len(except) == 0 {
-		return cached.(xds.State)
-	}
-	o := translate.OnDemand{Self: key.self, Federation: key.federation, Closed: key.closed, Dialled: key.visible(), Ranges: key.ranges, Except: except}
-	o.Entries, o.ByHost, o.NamedPorts = key.entries, key.byHost, p.index.byHost.ports
-	if key.load {
-		o.Load = p.index.ranges
-	}
-	c := newChange()
-	c.swap(nil, o.Resources())
-	state := c.apply(xds.State{})
-	if len(except) == 0 {
-		p.index.catchAlls.Store(key, state)
-	}
-	return state
 }

@@ -22,6 +22,7 @@ type ingress struct {
 
 	trust       *mesh.Trust
 	settings    *rule.Mesh
+	epoch       *epoch
 	workload    *mesh.Workload
 	labels      map[string]string // of the workload, with its location
 	serving     *mesh.Serving     // the services that lead workloads to it
@@ -115,12 +116,12 @@ func (p Plan) ingress(w *mesh.Workload, had *ingress) *ingress {
 	next.listeners = p.seen.SecretsOf(mesh.ControlPlaneReader())
 	rekeyed := !next.credentials.Same(had.credentials) || !next.secrets.Same(had.secrets) || !next.listeners.Same(had.listeners)
 	next.labels = topology.Of(next.trust, w)
-	anew := !sameCallers(next.trust, had.trust) || !sameClient(w, had.workload) || !maps.Equal(next.labels, had.labels)
+	anew := !sameCallers(next.trust, had.trust) || !sameWorkload(w, had.workload) || !maps.Equal(next.labels, had.labels)
 	wide := p.seen.Mesh.ProtocolSettings().WideGateways
 	anew = anew || wide != had.settings.ProtocolSettings().WideGateways
-	rewired := anew || next.serving != had.serving || !sameServer(w, had.workload) || !next.fronts.Same(had.fronts) || rekeyed || !next.guard.Same(had.guard)
-	next.settings = p.seen.Mesh
-	rewired = rewired || next.settings != had.settings
+	rewired := anew || next.serving != had.serving || !next.fronts.Same(had.fronts) || rekeyed || !next.guard.Same(had.guard)
+	next.settings, next.epoch = p.seen.Mesh, p.epoch
+	rewired = rewired || next.epoch != had.epoch
 	if rewired || !next.originating.Same(had.originating) {
 		next.awaitsSecrets = awaitsSecrets(p.seen, w)
 	}
@@ -152,7 +153,7 @@ func (p Plan) ingress(w *mesh.Workload, had *ingress) *ingress {
 	for host := range moved {
 		p.pick(&next, c, host)
 	}
-	if rekeyed || next.settings != had.settings {
+	if rekeyed || next.epoch != had.epoch {
 		for host := range had.selected {
 			if !moved[host] {
 				p.pick(&next, c, host) // a cluster has no endpoints while its client certificate is missing

@@ -1,7 +1,6 @@
 package build
 
 import (
-	"maps"
 	"slices"
 
 	"isthmus.dev/isthmus/controlplane/internal/delivery"
@@ -19,7 +18,7 @@ type Own struct {
 	zone     string
 	view     string // rule.Scopes
 	rest     catchAll
-	outbound xds.State // the listener made of rest
+	epoch    *epoch
 	trust    *mesh.Trust
 	workload *mesh.Workload
 	serving  *mesh.Serving
@@ -49,14 +48,14 @@ func (p Plan) own(name mesh.WorkloadName, had Own) Own {
 
 // inputs looks up what a sidecar's own listeners depend on. It translates nothing.
 func (p Plan) inputs(name mesh.WorkloadName, had Own) Own {
-	next := Own{made: had.made, trust: p.seen.Identity, workload: p.seen.Workloads.At(name), serving: p.seen.Serving.At(name), principals: p.seen.Principals()}
+	next := Own{made: had.made, epoch: p.epoch, trust: p.seen.Identity, workload: p.seen.Workloads.At(name), serving: p.seen.Serving.At(name), principals: p.seen.Principals()}
 	next.gates = gates(p.seen, name.Namespace)
 	next.view = p.seen.Scopes.View(name.Namespace, nil)
 	if next.workload != nil {
 		if next.zone = next.workload.Zone; p.seen.Scopes != nil {
 			next.view = p.seen.Scopes.View(name.Namespace, p.seen.Injected(next.workload).Labels)
 		}
-		if next.guard = had.guard; had.guard.Lax != p.self.Lax || next.gates != had.gates || next.principals != had.principals || had.workload == nil || !maps.Equal(next.workload.Labels, had.workload.Labels) {
+		if next.guard = had.guard; had.epoch != p.epoch || next.gates != had.gates || next.principals != had.principals || !sameWorkload(next.workload, had.workload) {
 			next.guard = Guard(p.seen, next.workload)
 		}
 	}
@@ -72,12 +71,12 @@ func (p Plan) clientSide(next *Own, namespace string, had Own) {
 	if next.workload != nil {
 		next.chosen = p.choose(next.workload, next.view, had)
 	}
-	next.confine(p.seen, p.self.Scope(next.view), p.rangesFor(next.view, next.workload), namespace, had)
+	next.rest = p.catchAllFor(next, namespace)
 }
 
 // sameServerSide reports whether two sidecars' inbound resources have the same inputs.
 func (o *Own) sameServerSide(had Own) bool {
-	return slices.Equal(o.listeners, had.listeners) && o.delivery.Equal(had.delivery) && sameCallers(o.trust, had.trust) && o.serving == had.serving && o.guard.Same(had.guard) && sameServer(o.workload, had.workload)
+	return slices.Equal(o.listeners, had.listeners) && o.delivery.Equal(had.delivery) && sameCallers(o.trust, had.trust) && o.serving == had.serving && o.guard.Same(had.guard) && sameWorkload(o.workload, had.workload)
 }
 
 // serverSide translates a sidecar's inbound resources, unless those of had are current.
@@ -99,58 +98,6 @@ func (o *Own) serverSide(had Own) {
 	}
 }
 
-// catchAll is what the listener for connections depends on that have none of their own.
-type catchAll struct {
-	self       mesh.ClusterName
-	federation mesh.FederationName
-	closed     bool
-	dialled    *mesh.Dialled
-	scope      *rule.Scope // whose hosts alone are dialled; nil: all
-	namespace  string      // of the workload, where there is a scope
-	ranges     *translate.Ranges
-}
-
-func catchAllOf(s *world.Snapshot) catchAll {
-	return catchAll{self: s.Identity.Self, federation: s.Identity.Federation, closed: s.Mesh != nil && s.Mesh.Closed, dialled: s.Dialled}
-}
-
-func (c catchAll) listener() resource {
-	return translate.RestWith(c.self, c.federation, c.closed, c.visible(), c.ranges)
-}
-
-// visible returns the headless endpoints that the sidecar may reach.
-func (c catchAll) visible() *mesh.Dialled {
-	d := c.dialled
-	if c.scope != nil && d != nil {
-		d = &mesh.Dialled{Ports: slices.DeleteFunc(slices.Clone(d.Ports), func(p mesh.DialledPort) bool {
-			return !c.scope.ShowsTo(c.namespace, p.Service.Namespace, p.Service.LocalHost())
-		})}
-	}
-	return d
-}
-
-// confine replaces the shared catch-all listener if the workload's Sidecar sets an outbound policy, if it sees address ranges,
-// or if a headless endpoint has another owner for its namespace.
-func (o *Own) confine(s *world.Snapshot, scope *rule.Scope, ranges *translate.Ranges, namespace string, had Own) {
-	ownPolicy := scope != nil && scope.Closed != nil
-	dialled := s.Owners.Dialled[namespace]
-	if !ownPolicy && ranges == nil && dialled == nil {
-		return
-	}
-	o.rest = catchAllOf(s)
-	if dialled != nil {
-		o.rest.dialled = dialled
-	}
-	if o.rest.ranges = ranges; ownPolicy {
-		if o.rest.closed = *scope.Closed; o.rest.closed {
-			o.rest.scope, o.rest.namespace = scope, namespace
-		}
-	}
-	if o.outbound = had.outbound; o.rest != had.rest {
-		o.outbound = xds.State{}.Apply(xds.ListenerType, []resource{o.rest.listener()}, nil)
-	}
-}
-
 // gates are what the namespace of a workload and the root namespace say of who may call.
 func gates(s *world.Snapshot, namespace string) rule.Levels[rule.Gate] {
 	return rule.LevelsOf(namespace, s.Mesh, s.Access.At)
@@ -162,20 +109,4 @@ func Guard(s *world.Snapshot, w *mesh.Workload) rule.Guard {
 	g.Lax = !s.StrictGuards()
 	g.Gateway.ProxyProtocol = g.Gateway.ProxyProtocol || w.ProxyProtocol
 	return s.Principals().Resolve(g.ForProxy(w.Ingress, s.Mesh, !s.Unguarded))
-}
-
-// sameServer tells whether two workloads have the same server side: health does not count.
-func sameServer(a, b *mesh.Workload) bool {
-	if a == nil || b == nil || a == b {
-		return a == b
-	}
-	if a.Address != b.Address || a.Machine != b.Machine || len(a.Ports) != len(b.Ports) {
-		return false
-	}
-	for name, number := range a.Ports {
-		if b.Ports[name] != number {
-			return false
-		}
-	}
-	return true
 }

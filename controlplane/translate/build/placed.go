@@ -139,5 +139,5 @@ func (p Plan) ForKeys(id mesh.ProxyID, keys ...string) xds.State {
 		s.from.demand.Keys[key] = true
 	}
 	state, _ := p.withPlaced(slices.Collect(maps.Keys(s.wanted()))).layered(id, own)
-	return xds.Union(p.index.entryNames.common, p.index.entryNames.namespaces[own.view], state)
+	return xds.Union(p.index.entryNames.common, p.index.entryNames.namespaces[own.view], state, p.catchAlls(own.rest).plain())
 }

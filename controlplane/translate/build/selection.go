@@ -4,11 +4,11 @@ import (
 	"maps"
 	"net/netip"
 	"slices"
-	"sync"
 
 	"isthmus.dev/isthmus/api/workload"
 	"isthmus.dev/isthmus/controlplane/translate"
 	"isthmus.dev/isthmus/internal/byhost"
+	"isthmus.dev/isthmus/internal/hostindex"
 	"isthmus.dev/isthmus/internal/pmap"
 	"isthmus.dev/isthmus/mesh"
 	"isthmus.dev/isthmus/rule"
@@ -22,6 +22,8 @@ type Demand struct {
 	// Guarded keeps sending connections without a listener to the agent, even if the sidecar is to load every host. It is for the
 	// time until the sidecar has them all.
 	Guarded bool
+	// AllHeadless keeps every headless Service in a sidecar that has had them all, until its agent has reported those in use.
+	AllHeadless bool
 	// Retained are the members whose listeners the sidecar had when it connected.
 	Retained []mesh.ClusterName
 }
@@ -46,12 +48,8 @@ type Selection struct {
 	loaded, used []mesh.Host
 	members      calledMembers
 
-	catchAll struct {
-		key    catchAllKey
-		cache  *sync.Map
-		except []netip.Addr
-		state  xds.State
-	}
+	headless []mesh.Host
+	catchAll selectedCatchAll
 }
 
 // selectedFrom are the inputs that can change any part of a selection.
@@ -87,8 +85,14 @@ func (s Selection) Loaded() []mesh.Host { return s.loaded }
 // Used returns those of Loaded that the workload has used.
 func (s Selection) Used() []mesh.Host { return s.used }
 
+// Headless returns the headless Services that the sidecar has requested or preloads, which the caller must not change, and
+// whether it has all others too.
+func (s Selection) Headless() (hosts []mesh.Host, all bool) {
+	return s.headless, s.catchAll.variant.allHeadless
+}
+
 // Select is [Plan.For] for a proxy whose agent may load hosts on demand; demand is nil if it cannot. had is the result of the
-// previous call for the same proxy. A change to a host that the sidecar does not have costs time in proportion to the change.
+// previous call for the same proxy. The call is needed only if the demand has changed, or a step [Plan.Concerns] the proxy.
 func (p Plan) Select(id mesh.ProxyID, demand *Demand, had Selection) (xds.State, Selection) {
 	all, own := p.layered(id, had.own)
 	if id.Kind != mesh.Sidecar || !p.Serves() {
@@ -103,40 +107,26 @@ func (p Plan) Select(id mesh.ProxyID, demand *Demand, had Selection) (xds.State,
 	case !p.hasAllHosts():
 		return xds.State{}, Selection{own: own, takesAll: true, waits: true}
 	case demand == nil:
-		return all, Selection{own: own, takesAll: true}
+		return xds.Union(all, p.catchAlls(own.rest).plain()), Selection{own: own, takesAll: true}
 	case !demand.Guarded:
 		s = Selection{own: own, takesAll: true, catchAll: had.catchAll}
-		return xds.Union(all, p.selectCatchAll(&s, demand, false)), s
+		catchAll := p.selectCatchAll(&s, id.Namespace, demand, false)
+		return xds.Union(all, catchAll), s
 	}
 	s.from, s.hosts, s.index = selectedFrom{demand, scope, own.view, own.zone}, p.hosts, p.index
 	reselected := s.preload(id.Namespace, had) || s.affected(had) || s.shortNamesChanged(had)
 	if reselected {
 		s.reselect(p, had)
 	} else {
-		s.renewEndpoints(p, had)
+		s.renewEndpoints(p)
 	}
 	s.selectMembers(p, reselected)
-	catchAll := p.selectCatchAll(&s, demand, true)
+	catchAll := p.selectCatchAll(&s, id.Namespace, demand, true)
 	if !s.onDemand {
 		return xds.Union(all, catchAll, p.index.state, s.answers), s
 	}
 	return xds.Union(p.addressLayers.common, p.addressLayers.namespaces[own.view], p.index.entryNames.common, p.index.entryNames.namespaces[own.view],
 		p.index.base, s.members.state, s.state, own.state, own.chosen.secrets, own.calls.state, catchAll, p.index.state, s.answers, p.serviceRecords.of(own.workload)), s
-}
-
-func (p Plan) selectCatchAll(s *Selection, demand *Demand, load bool) xds.State {
-	byHost := p.self.Protocols.RouteByHost && demand.Keys[byhost.Resource]
-	key, c := catchAllKey{s.own.rest, load, p.index.external.entryVIPs > 0, byHost}, &s.catchAll
-	if key.catchAll == (catchAll{}) {
-		key.catchAll = catchAllOf(p.seen)
-	}
-	if c.key != key || c.cache != p.index.catchAlls || !slices.Equal(c.except, s.except) {
-		c.key, c.cache, c.except, c.state = key, p.index.catchAlls, s.except, p.onDemandCatchAll(key, s.except)
-	}
-	if byHost {
-		return xds.Union(c.state, p.index.byHost.tables[key.closed]())
-	}
-	return c.state
 }
 
 // preload updates the hosts that the Sidecar names, and reports whether they have changed.
@@ -153,11 +143,7 @@ func (s *Selection) preload(namespace string, had Selection) (changed bool) {
 	}
 	var next map[mesh.Host]bool
 	for name := range pmap.Diff(before, s.hosts) {
-		wanted := false
-		if b := s.hosts.At(name); b != nil {
-			h := b.host.In(s.from.view)
-			wanted = s.from.scope.Preloads(namespace, h.Service.Namespace, h.Name, h.Service.LocalHost())
-		}
+		wanted := s.preloads(namespace, s.hosts.At(name))
 		if wanted == s.scoped[name] {
 			continue
 		}
@@ -175,18 +161,22 @@ func (s *Selection) preload(namespace string, had Selection) (changed bool) {
 	return changed || next != nil
 }
 
+// preloads reports whether the Sidecar names a host, which may be nil.
+func (s *Selection) preloads(namespace string, b *built) bool {
+	if b == nil {
+		return false
+	}
+	h := b.host.In(s.from.view)
+	return s.from.scope.Preloads(namespace, h.Service.Namespace, h.Name, h.Service.LocalHost())
+}
+
 // affected reports whether anything but endpoints has changed that the selected hosts depend on.
 func (s *Selection) affected(had Selection) bool {
-	if s.from != had.from || s.own.workload != had.own.workload || !s.own.guard.Same(had.own.guard) || !s.index.eager.Same(had.index.eager) ||
-		!s.own.chosen.credentials.Same(had.own.chosen.credentials) {
+	if s.from != had.from || s.own.workload != had.own.workload || !s.own.guard.Same(had.own.guard) || !s.index.eager.Same(had.index.eager) {
 		return true
 	}
-	for name := range pmap.Diff(had.hosts, s.hosts) {
-		part := s.parts[name]
-		if part == nil {
-			continue
-		}
-		if b := s.hosts.At(name); b == nil || b.shapes != part.loaded.from || s.own.chosen.hosts[name] != part.chosen {
+	for name, part := range s.parts {
+		if b := s.hosts.At(name); s.own.chosen.hosts[name] != part.chosen || b != part.built && (b == nil || b.shapes != part.loaded.from) {
 			return true
 		}
 	}
@@ -279,11 +269,10 @@ func (s *Selection) reselect(p Plan, had Selection) {
 }
 
 // renewEndpoints loads the selected hosts that have changed only in their endpoints.
-func (s *Selection) renewEndpoints(p Plan, had Selection) {
+func (s *Selection) renewEndpoints(p Plan) {
 	cloned := false
-	for name := range pmap.Diff(had.hosts, s.hosts) {
-		old := s.parts[name]
-		if old == nil {
+	for name, old := range s.parts {
+		if old.built == s.hosts.At(name) {
 			continue
 		}
 		if !cloned {
@@ -358,6 +347,7 @@ func (s *Selection) answer() {
 		}
 	}
 	delete(answers, byhost.Resource) // see selectCatchAll
+	delete(answers, hostindex.HeadlessKey)
 	s.answerExternal(answers)
 	slices.Sort(s.loaded)
 	slices.SortFunc(s.except, netip.Addr.Compare)

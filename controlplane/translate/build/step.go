@@ -3,18 +3,15 @@ package build
 import (
 	"maps"
 	"net/netip"
-	"reflect"
 	"slices"
 	"strings"
 	"sync"
 
 	"isthmus.dev/isthmus/controlplane/internal/eligibility"
-	"isthmus.dev/isthmus/controlplane/internal/istiopeers"
 	"isthmus.dev/isthmus/controlplane/translate"
 	"isthmus.dev/isthmus/controlplane/world"
 	"isthmus.dev/isthmus/internal/pmap"
 	"isthmus.dev/isthmus/mesh"
-	"isthmus.dev/isthmus/rule/resilience"
 	"isthmus.dev/isthmus/xds"
 )
 
@@ -28,14 +25,20 @@ type step struct {
 	whole     map[mesh.Host]bool
 	// done are the hosts that the step has replaced or removed; rebuilt are those that changed in more than their endpoints.
 	done, rebuilt map[mesh.Host]bool
+	// everyHost is set if something has changed that any host may depend on.
+	everyHost bool
 }
 
 // membership renews what follows from the federation document, and from what counts for the whole mesh.
 func (st *step) membership() {
-	if st.old.Identity == st.new.Identity && st.old.Mesh == st.new.Mesh && st.old.Scopes == st.new.Scopes && st.old.Lax == st.new.Lax {
-		return
+	st.everyHost = !onlyExempted(st.old, st.new) || !sameSelf(st.old.Identity, st.new.Identity)
+	if st.everyHost || st.old.Identity != st.new.Identity {
+		self := selfOf(st.new)
+		st.self, st.everyHost = self, st.everyHost || self != st.self
 	}
-	st.self = selfOf(st.new)
+	if st.everyHost {
+		st.epoch = &epoch{}
+	}
 	if st.old.Identity == st.new.Identity {
 		return
 	}
@@ -43,20 +46,14 @@ func (st *step) membership() {
 	st.edits.common.putBundle(st.new.Identity)
 }
 
-// rest renews the listener for connections that have none of their own.
-func (st *step) rest() {
-	was, now := catchAll{}, catchAllOf(st.new)
-	if st.old.Identity != nil {
-		was = catchAllOf(st.old)
-	}
-	if was == now {
-		return
-	}
-	st.edits.common.put(xds.ListenerType, now.listener())
-	if now.dialled != nil {
-		st.edits.common.put(xds.ClusterType, translate.DialledCluster(mesh.TrustDomainOf(now.self, now.federation)))
-	} else if was.dialled != nil {
+// renewDialled keeps the Envoy cluster for headless endpoints while there are any.
+func (st *step) renewDialled() {
+	switch id := st.new.Identity; {
+	case st.old.Identity == id && (st.old.Dialled == nil) == (st.new.Dialled == nil):
+	case st.new.Dialled == nil:
 		st.edits.common.remove(xds.ClusterType, translate.Dialled)
+	default:
+		st.edits.common.put(xds.ClusterType, translate.DialledCluster(mesh.TrustDomainOf(id.Self, id.Federation)))
 	}
 }
 
@@ -69,12 +66,7 @@ func (st *step) mark() {
 			behind.Put(name, present)
 		}
 	}
-	if failureDetection(st.old) != failureDetection(st.new) || !reflect.DeepEqual(st.old.Mesh.Owners(), st.new.Mesh.Owners()) ||
-		st.old.StrictGuards() != st.new.StrictGuards() || st.old.Mesh.Domain() != st.new.Mesh.Domain() || aliasesOf(st.old) != aliasesOf(st.new) ||
-		!sameSelf(st.old.Identity, st.new.Identity) || !slices.Equal(st.old.Roots(), st.new.Roots()) || st.old.Scopes != st.new.Scopes ||
-		st.old.Mesh.PathNormalization() != st.new.Mesh.PathNormalization() || st.old.Mesh.ProtocolSettings() != st.new.Mesh.ProtocolSettings() ||
-		!reflect.DeepEqual(st.old.Mesh.LocalityDefaults(), st.new.Mesh.LocalityDefaults()) ||
-		!slices.Equal(st.old.Mesh.Defaults().Services, st.new.Mesh.Defaults().Services) {
+	if st.everyHost {
 		for name := range st.new.Services.Keys() {
 			changed(name.LocalHost())
 		}
@@ -312,24 +304,12 @@ func selfOf(s *world.Snapshot) translate.Self {
 	if roots := s.Roots(); len(roots) > 1 {
 		self.SecondRoot = roots[1]
 	}
-	self.TrustDomainAliases = aliasesOf(s)
+	if s.Mesh != nil {
+		self.TrustDomainAliases, self.FailureDetection = strings.Join(s.Mesh.Aliases, " "), s.Mesh.FailureDetection
+	}
 	self.Paths, self.Protocols = s.Mesh.PathNormalization(), s.Mesh.ProtocolSettings()
-	self.FailureDetection, self.Lax = failureDetection(s), !s.StrictGuards()
+	self.Lax = !s.StrictGuards()
 	return self
-}
-
-func aliasesOf(s *world.Snapshot) string {
-	if s.Mesh == nil {
-		return ""
-	}
-	return strings.Join(s.Mesh.Aliases, " ")
-}
-
-func failureDetection(s *world.Snapshot) resilience.Profile {
-	if s.Mesh == nil {
-		return ""
-	}
-	return s.Mesh.FailureDetection
 }
 
 func makeHost(s *world.Snapshot, self translate.Self, host mesh.Host) *translate.Host {
@@ -382,42 +362,6 @@ func localHost(s *world.Snapshot, self translate.Self, name mesh.ServiceName) *t
 	return h
 }
 
-// sameShape tells whether two forms of a host differ in nothing but endpoints.
-func sameShape(a, b *translate.Host) bool {
-	if a.VIP != b.VIP || a.Outside != b.Outside || a.Owner != b.Owner || a.OwnPods != b.OwnPods || a.Yields != b.Yields || a.Self != b.Self || len(a.Exporters) != len(b.Exporters) ||
-		!slices.Equal(a.Ports, b.Ports) || a.Rules != b.Rules || !slices.Equal(a.Producers, b.Producers) || !reflect.DeepEqual(a.Lingering, b.Lingering) {
-		return false
-	}
-	if !slices.Equal(a.Audience, b.Audience) || (a.ZonePreference == nil) != (b.ZonePreference == nil) || !slices.EqualFunc(a.Rivals, b.Rivals, sameShape) {
-		return false
-	}
-	if !sameAliases(a, b) || a.ClusterSetIP != b.ClusterSetIP || a.Headless != b.Headless || a.Affinity != b.Affinity || !reflect.DeepEqual(a.Pods, b.Pods) {
-		return false
-	}
-	if a.NotGlobal != b.NotGlobal || a.NamespaceNotGlobal != b.NamespaceNotGlobal || !reflect.DeepEqual(a.HostOwners, b.HostOwners) {
-		return false
-	}
-	if a.NodeLocal != b.NodeLocal || a.Global != b.Global || a.Alias != b.Alias || !slices.EqualFunc(a.Splits, b.Splits, slices.Equal) {
-		return false
-	}
-	for i := range a.Exporters {
-		x, y := &a.Exporters[i], &b.Exporters[i]
-		if x.Cluster != y.Cluster || x.Region != y.Region || x.Reachable != y.Reachable || x.Lost != y.Lost || !slices.Equal(x.Ports, y.Ports) || (x.Local == nil) != (y.Local == nil) {
-			return false
-		}
-		if x.Drained != y.Drained || x.LatencyBand != y.LatencyBand || !slices.Equal(x.Admission, y.Admission) { // they order the parts of an aggregate
-			return false
-		}
-		if x.Local != nil && (x.Local.Address != y.Local.Address || !slices.Equal(x.Local.Ports, y.Local.Ports)) || a.Bare() != b.Bare() || !reflect.DeepEqual(accounts(x), accounts(y)) {
-			return false
-		}
-		if !slices.Equal(acceptedRoutes(x), acceptedRoutes(y)) || !slices.Equal(istiopeers.Accounts(x.Backends), istiopeers.Accounts(y.Backends)) {
-			return false
-		}
-	}
-	return true
-}
-
 // sameRetries reports whether a change of endpoints leaves the retry policies of a host's routes as they are. It is not part of
 // sameShape, because endpoint changes must not wait among the other changes.
 func sameRetries(a, b *translate.Host) bool {
@@ -429,21 +373,4 @@ func sameRetries(a, b *translate.Host) bool {
 		return x.Withdrawn == y.Withdrawn && eligibility.SpansZones(x.Backends) == eligibility.SpansZones(y.Backends) &&
 			!slices.ContainsFunc(x.Ports, func(port uint32) bool { return ready(&x, port) != ready(&y, port) })
 	})
-}
-
-func acceptedRoutes(e *translate.Exporter) []mesh.ClusterName {
-	if e.Local == nil || e.Local.Export == nil {
-		return nil
-	}
-	return e.Local.Export.RoutesFrom
-}
-
-func accounts(e *translate.Exporter) []string {
-	switch {
-	case e.Backends != nil:
-		return e.Backends.Accounts
-	case e.Remote != nil:
-		return e.Remote.Accounts()
-	}
-	return nil
 }

@@ -75,8 +75,9 @@ func (a *answer) listens(to netip.AddrPort) bool {
 type hostSet struct {
 	state xds.State // as of the last update
 	// active is set while the control plane serves this sidecar on demand. ranges are the addresses that can belong to a host.
-	active bool
-	ranges []netip.Prefix
+	active   bool
+	ranges   []netip.Prefix
+	headless headless
 
 	entries map[string]*entry
 	aliases map[string][]*entry // see answer.aliases
@@ -107,6 +108,8 @@ func (s *hostSet) update(state xds.State, now time.Time) (removes bool, err erro
 	for _, key := range removed {
 		if key == xds.OnDemandIndex {
 			s.active, s.ranges = false, nil
+		} else if key == hostindex.HeadlessKey {
+			s.headless = headless{}
 		} else if e := s.entries[key]; e != nil && e.answer != nil {
 			removes = removes || e.answer.host != ""
 			s.describe(e, nil, now)
@@ -120,6 +123,10 @@ func (s *hostSet) update(state xds.State, now time.Time) (removes bool, err erro
 		} else if key == xds.OnDemandIndex {
 			removes = removes || !s.active // the sidecar has had every host
 			err = errors.Join(err, s.setIndex(m.GetIndex()))
+		} else if key == hostindex.HeadlessKey {
+			removes = removes || s.headless.byHost == nil // the sidecar has had every headless Service
+			s.headless, bad = decodeHeadless(m.Headless)
+			err = errors.Join(err, bad)
 		} else if key != hostindex.ShortNamesKey && key != byhost.Resource {
 			s.describe(s.entry(key, now), &answer{host: m.Host, listeners: m.Listeners, routes: m.Routes}, now)
 		}
@@ -176,8 +183,12 @@ func (s *hostSet) confirm(state xds.State) {
 		return slices.ContainsFunc(names, func(name string) bool { _, ok := state.Get(typeURL, name); return !ok })
 	}
 	for e := range s.pending {
-		if a := e.answer; a != nil && !lacks(xds.ListenerType, a.listeners) && !lacks(xds.RouteType, a.routes) {
-			e.loaded = true
+		if s.headless.byHost[e.key] != nil {
+			e.loaded = hasChains(state, e.key)
+		} else if a := e.answer; a != nil {
+			e.loaded = !lacks(xds.ListenerType, a.listeners) && !lacks(xds.RouteType, a.routes)
+		}
+		if e.loaded {
 			delete(s.pending, e)
 		}
 	}
@@ -185,6 +196,9 @@ func (s *hostSet) confirm(state xds.State) {
 
 // use marks a host as used, or an address if host is empty. The entry is nil if there is nothing to load.
 func (s *hostSet) use(host string, address netip.Addr, now time.Time) (*entry, error) {
+	if e := s.useHeadless(address, now); e != nil {
+		return e, nil
+	}
 	if !s.active || host == "" && !s.covers(address) {
 		return nil, nil
 	}
@@ -204,6 +218,9 @@ func (s *hostSet) covers(address netip.Addr) bool {
 
 // connected marks the peer of a socket as used. No limit applies, because dropping the host would close the connection.
 func (s *hostSet) connected(address netip.Addr, now time.Time) {
+	if e := s.useHeadless(address, now); e != nil {
+		e.connected = true
+	}
 	key := address.String()
 	if s.covers(address) && (s.entries[key] != nil || len(s.aliases[key]) > 0 || s.hasListener(key)) {
 		s.touch(key, now).connected = true
@@ -312,7 +329,7 @@ func (s *hostSet) subscriptions(restart bool) (add, drop []string) {
 func (s *hostSet) count() int {
 	hosts := map[string]bool{}
 	for _, e := range s.entries {
-		if e.loaded && e.answer.host != "" {
+		if e.loaded && e.answer != nil && e.answer.host != "" {
 			hosts[e.answer.host] = true
 		}
 	}

@@ -49,7 +49,7 @@ var (
 type Config struct {
 	// Dir has the Unix sockets that the agent shares with Envoy.
 	Dir string
-	// Namespace is the workload's. Without it, the sidecar does not route by host.
+	// Namespace is the workload's. Without it, the sidecar neither routes by host nor loads headless Services on demand.
 	Namespace string
 	// Peers returns the remote addresses of the network namespace's TCP sockets; nil means the kernel's.
 	Peers func() (map[netip.Addr]bool, error)
@@ -148,12 +148,15 @@ func (l *Loader) Subscriptions(restart bool) (add, drop []string) {
 		l.scan(now)
 		l.hosts.evict(now)
 	}
+	if restart && len(l.hosts.headless.byHost) > 0 {
+		l.scan(time.Now()) // the next control plane may preload fewer
+	}
 	add, drop = l.hosts.subscriptions(restart)
 	if restart && l.cfg.External != nil {
 		add = append(add, hostindex.ShortNamesKey)
 	}
 	if restart && l.cfg.Namespace != "" {
-		add = append(add, byhost.Resource)
+		add = append(add, byhost.Resource, hostindex.HeadlessKey)
 	}
 	return add, drop
 }
@@ -212,7 +215,7 @@ func (l *Loader) use(host string, address netip.Addr) (*entry, error) {
 func (l *Loader) await(ctx context.Context, e *entry, done func() bool) error {
 	for {
 		l.mu.Lock()
-		finished, changed := done() || !l.hosts.active, l.changed
+		finished, changed := done() || !l.hosts.active && l.hosts.headless.byHost[e.key] == nil, l.changed
 		deadline, why := e.since.Add(loadLimit), errSlow
 		if silence := latest(e.since, l.progress).Add(silenceLimit); !l.link.Applying && silence.Before(deadline) {
 			if deadline, why = silence, errSilent; !l.link.Connected {

@@ -164,7 +164,7 @@ func (l *Loader) socketFor(ctx context.Context, to netip.AddrPort, returns int) 
 	socket := xds.UnlistedSocket // without an entry, the sidecar has every host at that address
 	if e != nil {
 		err = l.await(ctx, e, func() bool {
-			if e.answer != nil && e.answer.listens(to) {
+			if e.answer != nil && e.answer.listens(to) || l.hosts.headless.hostAt(to) != "" {
 				socket = xds.LoadedSocket
 			}
 			return e.loaded

@@ -1,0 +1,72 @@
+package ondemand
+
+import (
+	"bytes"
+	"encoding/json"
+	"net/netip"
+	"time"
+
+	"isthmus.dev/isthmus/internal/hostindex"
+	"isthmus.dev/isthmus/xds"
+)
+
+// A headless Service has filter chains instead of listeners, and is subscribed to by its host, because its addresses come and go.
+// It loads on demand even if other hosts do not.
+
+// headless is a decoded hostindex.Headless. The zero value means that the control plane sends none.
+type headless struct {
+	byHost    hostindex.Headless
+	byAddress map[netip.Addr][]hostPort
+}
+
+type hostPort struct {
+	host string
+	port uint16
+}
+
+func decodeHeadless(data []byte) (h headless, err error) {
+	if len(data) == 0 { // control planes up to 0.5.0 send every headless Service
+		return h, nil
+	}
+	err = json.Unmarshal(data, &h.byHost)
+	h.byAddress = make(map[netip.Addr][]hostPort, len(h.byHost))
+	for host := range h.byHost {
+		for at := range h.byHost.Endpoints(host) {
+			h.byAddress[at.Addr()] = append(h.byAddress[at.Addr()], hostPort{host, at.Port()})
+		}
+	}
+	return h, err
+}
+
+// hostAt returns the host of an endpoint, or "".
+func (h headless) hostAt(to netip.AddrPort) string {
+	for _, e := range h.byAddress[to.Addr()] {
+		if e.port == to.Port() {
+			return e.host
+		}
+	}
+	return ""
+}
+
+// hasChains reports whether a state has the filter chains of a headless Service, which are named after it.
+func hasChains(state xds.State, host string) bool {
+	listener, _ := state.Get(xds.ListenerType, xds.LoadedListener)
+	return bytes.Contains(listener.Body.GetValue(), []byte("||"+host+"|"))
+}
+
+// useHeadless marks the headless Services at an address as used, and returns the entry of one, or nil. Any of them loads all
+// ports of the address.
+func (s *hostSet) useHeadless(address netip.Addr, now time.Time) (used *entry) {
+	for _, at := range s.headless.byAddress[address] {
+		known := s.entries[at.host] != nil
+		e := s.touch(at.host, now)
+		if !known && hasChains(s.state, at.host) { // it is preloaded, and may never be described
+			e.loaded = true
+			delete(s.pending, e)
+		}
+		if used == nil || e.loaded {
+			used = e
+		}
+	}
+	return used
+}
