@@ -3,7 +3,6 @@ package e2e
 import (
 	"fmt"
 	"net"
-	"os"
 	"path/filepath"
 	"regexp"
 	"strings"
@@ -146,7 +145,7 @@ func (l entryLab) awaitCached(t *testing.T, text string, want bool) {
 		if len(files) != 1 {
 			return fmt.Sprint("the client's caches: ", files)
 		}
-		if cache, err := os.ReadFile(files[0]); err != nil || regexp.MustCompile(text).Match(cache) != want {
+		if cache, err := cachedResources(filepath.Dir(files[0])); err != nil || regexp.MustCompile(text).Match(cache) != want {
 			return fmt.Sprintf("the cache has %q: want %t (error: %v)", text, want, err)
 		}
 		return ""

@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"io"
 	"net"
-	"os"
 	"path/filepath"
 	"regexp"
 	"strings"
@@ -259,7 +258,7 @@ func loadsWithoutControlPlane(t *testing.T, d onDemand) {
 		t.Fatal(got)
 	}
 	eventually(t, deadline, func() string {
-		if cache, err := os.ReadFile(filepath.Join(d.dir, "west", "workload", "caller-us-a", "xds.cache")); !bytes.Contains(cache, []byte("outbound|8080||"+spare(4))) {
+		if cache, err := cachedResources(filepath.Join(d.dir, "west", "workload", "caller-us-a")); !bytes.Contains(cache, []byte("outbound|8080||"+spare(4))) {
 			return fmt.Sprint("the host is not cached: ", err)
 		}
 		return ""

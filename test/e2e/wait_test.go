@@ -3,7 +3,6 @@ package e2e
 import (
 	"bytes"
 	"fmt"
-	"os"
 	"path/filepath"
 	"strings"
 	"sync/atomic"
@@ -101,7 +100,7 @@ func (d *demo) persisted(t *testing.T, cluster string) {
 			state = filepath.Join(d.dir, cluster, instance)
 		}
 		eventually(t, deadline, func() string {
-			cache, err := os.ReadFile(filepath.Join(state, "xds.cache"))
+			cache, err := cachedResources(state)
 			if !bytes.Contains(cache, []byte(name)) {
 				return fmt.Sprintf("%s/%s has not stored %s: %v", cluster, instance, name, err)
 			}

@@ -18,6 +18,7 @@ import (
 
 	"isthmus.dev/isthmus/internal/bell"
 	"isthmus.dev/isthmus/proxy/internal/beat"
+	"isthmus.dev/isthmus/proxy/internal/rewrite"
 	"isthmus.dev/isthmus/proxy/internal/tcptable"
 	"isthmus.dev/isthmus/xds"
 )
@@ -37,7 +38,7 @@ type Guard struct {
 	changed bell.Bell
 	updated bell.Bell // rung when ports changes
 
-	overlay overlay // owned by the caller of Apply
+	applied *ports // the closed ports in Envoy's configuration; owned by the Driver's goroutine
 
 	// Owned by Run.
 	seen     ports // those that have had a listener
@@ -52,16 +53,12 @@ func New(log *slog.Logger) *Guard {
 	return g
 }
 
-// Apply returns the configuration that Envoy should get in place of state. Only one goroutine may call it.
-func (g *Guard) Apply(state xds.State) xds.State {
-	if next, changed := g.overlay.ports(state); changed {
-		g.ports.Store(&next)
-		g.updated.Ring()
-	}
-	return g.overlay.close(state, g.closed.Load())
+// Steps implements xdsproxy.Rewrite.
+func (g *Guard) Steps() []rewrite.Step {
+	return []rewrite.Step{{Prepare: g.prepare, Each: rewrite.Funcs{xds.ListenerType: rewrite.Try(g.close)}}}
 }
 
-// Watch signals when Apply would give another result, as bell.Bell.Watch does.
+// Watch signals when the steps would give another result, as bell.Bell.Watch does.
 func (g *Guard) Watch(ctx context.Context) <-chan struct{} { return g.changed.Watch(ctx) }
 
 // Run watches until ctx ends.

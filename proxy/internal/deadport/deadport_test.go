@@ -16,6 +16,7 @@ import (
 
 	"isthmus.dev/isthmus/internal/testport"
 	"isthmus.dev/isthmus/mesh"
+	"isthmus.dev/isthmus/proxy/internal/rewrite"
 	"isthmus.dev/isthmus/proxy/internal/tcptable"
 	"isthmus.dev/isthmus/test/meshtest"
 	"isthmus.dev/isthmus/xds"
@@ -87,8 +88,9 @@ func TestPortIsClosedWhileItsListenerIsGone(t *testing.T) {
 		application[name] = testport.Reserve(t)
 	}
 	state, g := sidecarState(t, application), New(slog.New(slog.DiscardHandler))
+	driver := rewrite.New(g.Steps()...)
 	closed := func() (names []string) {
-		choices := byPort(t, g.Apply(state))
+		choices := byPort(t, driver.Apply(state))
 		for name, at := range application {
 			if choices[fmt.Sprint(at.Port())].GetAction().GetName() == noChain {
 				names = append(names, name)
@@ -99,7 +101,7 @@ func TestPortIsClosedWhileItsListenerIsGone(t *testing.T) {
 	}
 	var kernel tcptable.Table
 	defer kernel.Close()
-	g.Apply(state)
+	driver.Apply(state)
 	step := func(when string, want ...string) {
 		t.Helper()
 		g.check(&kernel)

@@ -1,8 +1,8 @@
 package deadport
 
 import (
-	"maps"
 	"net/netip"
+	"slices"
 	"strings"
 
 	xdscorev3 "github.com/cncf/xds/go/xds/core/v3"
@@ -14,6 +14,7 @@ import (
 
 	"isthmus.dev/isthmus/internal/xdsname"
 	"isthmus.dev/isthmus/mesh"
+	"isthmus.dev/isthmus/proxy/internal/rewrite"
 	"isthmus.dev/isthmus/xds"
 )
 
@@ -23,22 +24,20 @@ const noChain = "application-down"
 // ports are the addresses of the application, by the port that clients dial, in decimal. A published value never changes.
 type ports map[string]netip.AddrPort
 
-// overlay reads and changes Envoy's configuration. It remembers its results, so that most updates cost no decoding.
-type overlay struct {
-	clusterVersion string
-	found          ports
-
-	listenerVersion string
-	closed          *ports
-	listener        []xds.Resource // empty if the control plane's stays
+func (g *Guard) prepare(pass *rewrite.Pass) {
+	if slices.ContainsFunc(pass.Changed[xds.ClusterType], func(name string) bool { return strings.HasPrefix(name, xdsname.InboundPrefix) }) {
+		found := portsOf(pass.State)
+		g.ports.Store(&found)
+		g.updated.Ring()
+	}
+	if closed := g.closed.Load(); closed != g.applied {
+		g.applied = closed
+		pass.Redo(xds.ListenerType, mesh.InboundListener)
+	}
 }
 
-// ports returns those that have an Envoy cluster.
-func (o *overlay) ports(state xds.State) (_ ports, changed bool) {
-	version := state.Version(xds.ClusterType)
-	if version == o.clusterVersion {
-		return o.found, false
-	}
+// portsOf returns those that have an Envoy cluster.
+func portsOf(state xds.State) ports {
 	found := ports{}
 	for r := range state.All(xds.ClusterType) {
 		name, inbound := strings.CutPrefix(r.Name, xdsname.InboundPrefix)
@@ -59,28 +58,16 @@ func (o *overlay) ports(state xds.State) (_ ports, changed bool) {
 			}
 		}
 	}
-	changed = !maps.Equal(found, o.found)
-	o.clusterVersion, o.found = version, found
-	return found, changed
+	return found
 }
 
 // close changes only the inbound listener's matcher. Envoy would drain the connections of a filter chain that changes, and an
 // application that shuts down gracefully still serves them.
-func (o *overlay) close(state xds.State, closed *ports) xds.State {
-	r, ok := state.Get(xds.ListenerType, mesh.InboundListener)
-	if !ok || len(*closed) == 0 {
-		return state
+func (g *Guard) close(_ *rewrite.Call, r xds.Resource) (xds.Resource, error) {
+	closed := *g.applied
+	if r.Name != mesh.InboundListener || len(closed) == 0 {
+		return r, nil
 	}
-	if r.Version != o.listenerVersion || closed != o.closed {
-		o.listenerVersion, o.closed, o.listener = r.Version, closed, nil
-		if changed, err := without(r, *closed); err == nil { // Envoy reports an invalid listener
-			o.listener = []xds.Resource{changed}
-		}
-	}
-	return state.Apply(xds.ListenerType, o.listener, nil)
-}
-
-func without(r xds.Resource, closed ports) (xds.Resource, error) {
 	l := &listenerv3.Listener{}
 	if err := r.Body.UnmarshalTo(l); err != nil {
 		return r, err

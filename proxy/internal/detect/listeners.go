@@ -2,11 +2,10 @@ package detect
 
 import (
 	"bytes"
-	"maps"
 	"net/netip"
 	"path/filepath"
 	"slices"
-	"sync/atomic"
+	"sync"
 
 	xdscorev3 "github.com/cncf/xds/go/xds/core/v3"
 	matcherv3 "github.com/cncf/xds/go/xds/type/matcher/v3"
@@ -16,6 +15,7 @@ import (
 	"google.golang.org/protobuf/types/known/wrapperspb"
 
 	"isthmus.dev/isthmus/proxy/internal/loopback"
+	"isthmus.dev/isthmus/proxy/internal/rewrite"
 	"isthmus.dev/isthmus/xds"
 )
 
@@ -31,26 +31,27 @@ const (
 
 // Listeners moves protocol detection from a sidecar's outbound listeners to the agent. The zero value is ready.
 type Listeners struct {
-	ports atomic.Pointer[map[netip.AddrPort]Port]
+	// toAgent is the default chain of xds.LoadedListener, or nil. A new one reaches a listener only with its next change, because
+	// Envoy would close the connections of the old one. The Driver's goroutine owns it.
+	toAgent *listenerv3.FilterChain
 
-	// Owned by the caller of Apply.
-	last      xds.State
-	rewritten map[string]rewrite // by listener name
-	resources []xds.Resource
+	mu sync.RWMutex // guards the rest
+	// addresses has the rewritten listeners, by name. An address is invalid if its listener no longer detects.
+	addresses map[string]netip.AddrPort
+	ports     map[netip.AddrPort]listenerPort
 }
 
-type rewrite struct {
-	resource xds.Resource
-	address  netip.AddrPort // invalid if the listener no longer detects
-	port     Port
+type listenerPort struct {
+	Port
+	listener string
 }
 
 // Port returns the detection at a destination, if it has any.
-func (ls *Listeners) Port(to netip.AddrPort) (p Port, ok bool) {
-	if ports := ls.ports.Load(); ports != nil {
-		p, ok = (*ports)[to]
-	}
-	return p, ok
+func (ls *Listeners) Port(to netip.AddrPort) (Port, bool) {
+	ls.mu.RLock()
+	defer ls.mu.RUnlock()
+	p, ok := ls.ports[to]
+	return p.Port, ok
 }
 
 // Socket names Envoy's socket for a connection to a listener, if its protocol is known to be TLS or else HTTP.
@@ -61,59 +62,73 @@ func (ls *Listeners) Socket(to netip.AddrPort, tls bool) string {
 	return xds.LoadedSocket
 }
 
-// Apply returns the configuration that Envoy should get in place of state, whose xds.LoadedListener must have its full path.
-func (ls *Listeners) Apply(state xds.State) xds.State {
-	if changed, removed := xds.Diff(ls.last, state, xds.ListenerType); len(changed)+len(removed) > 0 {
-		loaded := decode(state, xds.LoadedListener)
-		if loaded.GetAddress().GetPipe() == nil {
-			return state // there is no way through the agent
+// Step returns the rewrite. An earlier one must give xds.LoadedListener its full path.
+func (ls *Listeners) Step() rewrite.Step {
+	ls.addresses, ls.ports = map[string]netip.AddrPort{}, map[netip.AddrPort]listenerPort{}
+	return rewrite.Step{Prepare: ls.findAgent, Each: rewrite.Funcs{xds.ListenerType: ls.rewrite}, Forget: func(typeURL, name string) {
+		ls.mu.Lock()
+		defer ls.mu.Unlock()
+		if typeURL == xds.ListenerType {
+			ls.forget(name)
 		}
-		ls.update(state, loaded, changed, removed)
-	}
-	ls.last = state
-	return state.Apply(xds.ListenerType, ls.resources, nil)
+	}}
 }
 
-func (ls *Listeners) update(state xds.State, loaded *listenerv3.Listener, changed, removed []string) {
-	before := ls.rewritten
-	ls.rewritten = map[string]rewrite{}
-	maps.Copy(ls.rewritten, before)
-	for _, name := range slices.Concat(removed, changed) {
-		delete(ls.rewritten, name)
-		// A listener that stops detecting keeps the chain to the agent, and so the connections that took it.
-		_, had := before[name]
-		if r, _ := state.Get(xds.ListenerType, name); !had && !bytes.Contains(r.Body.GetValue(), []byte(httpInspector)) {
-			continue
-		}
-		l := decode(state, name)
-		if l.GetBindToPort() != nil && !l.BindToPort.Value && l.FilterChainMatcher != nil {
-			ls.rewritten[name] = viaAgent(l, loaded.DefaultFilterChain)
-		}
+func (ls *Listeners) findAgent(pass *rewrite.Pass) {
+	if slices.Contains(pass.Changed[xds.ListenerType], xds.LoadedListener) {
+		ls.toAgent = decode(pass.State.Get(xds.ListenerType, xds.LoadedListener)).GetDefaultFilterChain()
 	}
-	ports, resources := map[netip.AddrPort]Port{}, []xds.Resource{inspecting(loaded)}
-	for _, r := range ls.rewritten {
-		ports[r.address] = r.port
-		resources = append(resources, r.resource)
+}
+
+// forget needs ls.mu.
+func (ls *Listeners) forget(name string) {
+	if at := ls.addresses[name]; ls.ports[at].listener == name {
+		delete(ls.ports, at)
 	}
-	ls.ports.Store(&ports)
-	ls.resources = resources
+	delete(ls.addresses, name)
+}
+
+func (ls *Listeners) rewrite(call *rewrite.Call, r xds.Resource) xds.Resource {
+	if r.Name == xds.LoadedListener {
+		if l := decode(r, true); l.GetAddress().GetPipe() != nil {
+			call.Add(inspecting(l))
+		}
+		return r
+	}
+	ls.mu.Lock()
+	defer ls.mu.Unlock()
+	// A listener that stops detecting keeps the chain to the agent, and so the connections that took it.
+	if _, had := ls.addresses[r.Name]; !had && !bytes.Contains(r.Body.GetValue(), []byte(httpInspector)) {
+		return r
+	}
+	ls.forget(r.Name)
+	l := decode(r, true)
+	if l.GetBindToPort() == nil || l.BindToPort.Value || l.FilterChainMatcher == nil {
+		return r
+	}
+	if !call.Has(xds.ListenerType, xds.LoadedListener) || ls.toAgent == nil {
+		return r // there is no way through the agent
+	}
+	address, port := viaAgent(l, ls.toAgent)
+	ls.addresses[r.Name], ls.ports[address] = address, listenerPort{port, r.Name}
+	r, _ = xds.New(r.Name, l) // what was decoded can be encoded
+	return r
 }
 
 // viaAgent makes a listener send the workload's connections to the agent. Those that return get the original matcher.
-func viaAgent(l *listenerv3.Listener, toAgent *listenerv3.FilterChain) (out rewrite) {
+func viaAgent(l *listenerv3.Listener, toAgent *listenerv3.FilterChain) (address netip.AddrPort, port Port) {
 	has := func(name string) bool {
 		return slices.ContainsFunc(l.ListenerFilters, func(f *listenerv3.ListenerFilter) bool { return f.Name == name })
 	}
 	l.FilterChains = append(l.FilterChains, toAgent)
 	at := l.GetAddress().GetSocketAddress()
 	if ip, err := netip.ParseAddr(at.GetAddress()); err == nil && has(httpInspector) {
-		out.address = netip.AddrPortFrom(ip, uint16(at.GetPortValue()))
-		out.port = Port{Silence: l.ListenerFiltersTimeout.AsDuration(), SNI: has(tlsInspector)}
+		address = netip.AddrPortFrom(ip, uint16(at.GetPortValue()))
+		port = Port{Silence: l.ListenerFiltersTimeout.AsDuration(), SNI: has(tlsInspector)}
 		l.ListenerFilters, l.ListenerFiltersTimeout, l.ContinueOnListenerFiltersTimeout = nil, nil, false
 		l.FilterChainMatcher = fromWorkload(toAgent.GetName(), l.FilterChainMatcher)
 	}
-	out.resource, _ = xds.New(l.Name, l) // what was decoded can be encoded
-	return out
+	return address, port
 }
 
 // fromWorkload selects a chain unless the socket's peer is the agent, which has loopback.Source or no IP address. A workload
@@ -166,9 +181,9 @@ func inspecting(l *listenerv3.Listener) xds.Resource {
 }
 
 // decode returns nil for a listener that is missing or invalid. Envoy reports an invalid one.
-func decode(state xds.State, name string) *listenerv3.Listener {
+func decode(r xds.Resource, exists bool) *listenerv3.Listener {
 	l := &listenerv3.Listener{}
-	if r, ok := state.Get(xds.ListenerType, name); !ok || r.Body.UnmarshalTo(l) != nil {
+	if !exists || r.Body.UnmarshalTo(l) != nil {
 		return nil
 	}
 	return l

@@ -11,6 +11,7 @@ import (
 	"sigs.k8s.io/yaml"
 
 	"isthmus.dev/isthmus/proxy/internal/proxytest"
+	"isthmus.dev/isthmus/proxy/internal/rewrite"
 	"isthmus.dev/isthmus/xds"
 )
 
@@ -28,6 +29,7 @@ func TestChangesOfDetectionChangeOnlyTheMatcher(t *testing.T) {
 	base := withListener(t, xds.State{},
 		"{name: "+xds.LoadedListener+", address: {pipe: {path: /run/known.sock}}, default_filter_chain: {name: agent}}")
 	var listeners Listeners
+	driver := rewrite.New(listeners.Step())
 	var first *listenerv3.Listener
 	for _, c := range []struct {
 		fields  string
@@ -38,12 +40,12 @@ func TestChangesOfDetectionChangeOnlyTheMatcher(t *testing.T) {
 		{"listener_filters_timeout: 0s, listener_filters: [" + tls + "," + http + "]", Port{SNI: true}, true},
 		{"", Port{}, false},
 	} {
-		state := listeners.Apply(withListener(t, base, "{name: web, bind_to_port: false, filter_chain_matcher: {}, "+
+		state := driver.Apply(withListener(t, base, "{name: web, bind_to_port: false, filter_chain_matcher: {}, "+
 			"address: {socket_address: {address: 240.240.0.1, port_value: 80}}, "+c.fields+"}"))
 		if got, detects := listeners.Port(netip.MustParseAddrPort("240.240.0.1:80")); got != c.want || detects != c.detects {
 			t.Errorf("%q: got %+v, %t; want %+v, %t", c.fields, got, detects, c.want, c.detects)
 		}
-		l := decode(state, "web")
+		l := decode(state.Get(xds.ListenerType, "web"))
 		l.FilterChainMatcher = nil
 		if first == nil {
 			first = l
@@ -52,7 +54,7 @@ func TestChangesOfDetectionChangeOnlyTheMatcher(t *testing.T) {
 			t.Errorf("%q: got %v, want %v without listener filters", c.fields, l, first)
 		}
 	}
-	if l := decode(listeners.Apply(base), "web"); l != nil {
+	if l := decode(driver.Apply(base).Get(xds.ListenerType, "web")); l != nil {
 		t.Errorf("a removed listener stays: %v", l)
 	}
 }

@@ -18,6 +18,7 @@ import (
 
 	"isthmus.dev/isthmus/internal/bell"
 	"isthmus.dev/isthmus/mesh"
+	"isthmus.dev/isthmus/proxy/internal/rewrite"
 	"isthmus.dev/isthmus/xds"
 )
 
@@ -38,8 +39,8 @@ type Adapter struct {
 
 	mu   sync.Mutex // guards the fields below
 	last xds.State
-	// listeners and pruned replace the control plane's listeners and load assignments of these names.
-	listeners, pruned map[string]xds.Resource
+	// pruned replace the control plane's load assignments of these names.
+	pruned map[string]xds.Resource
 	// ports has whether a port is also opened over IPv6. A decision is final, because Envoy cannot add an address to a listener.
 	ports map[port]bool
 	// gateways are the load assignments of other members' gateways that have an IPv6 address, by name.
@@ -53,26 +54,27 @@ func New(kind mesh.ProxyKind, log *slog.Logger) *Adapter { return newAdapter(kin
 func newAdapter(kind mesh.ProxyKind, log *slog.Logger, n network) *Adapter {
 	return &Adapter{
 		kind: kind, log: log, network: n, usable: n.hasAddress(),
-		listeners: map[string]xds.Resource{}, ports: map[port]bool{}, gateways: map[string]xds.Resource{},
+		ports: map[port]bool{}, gateways: map[string]xds.Resource{},
 	}
 }
 
-// Apply returns the configuration that Envoy should get in place of state. It inspects only what changed since the last call.
-func (a *Adapter) Apply(state xds.State) xds.State {
+// Steps implements xdsproxy.Rewrite.
+func (a *Adapter) Steps() []rewrite.Step {
+	return []rewrite.Step{{Source: a.prune, Each: rewrite.Funcs{xds.ListenerType: a.listenOnBoth}}}
+}
+
+// prune hides the gateway addresses without a route from all steps, so that the agent does not probe them either.
+func (a *Adapter) prune(state xds.State) xds.State {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	if a.kind == mesh.EastWest || a.kind == mesh.Ingress {
-		a.followListeners(state)
-	}
 	if a.followGateways(state) {
 		a.checkRoutes()
 	}
 	a.last = state
-	state = state.Apply(xds.ListenerType, slices.Collect(maps.Values(a.listeners)), nil)
 	return state.Apply(xds.EndpointType, slices.Collect(maps.Values(a.pruned)), nil)
 }
 
-// Watch signals when Apply or Usable would give another result, as bell.Bell.Watch does.
+// Watch signals when the steps or Usable would give another result, as bell.Bell.Watch does.
 func (a *Adapter) Watch(ctx context.Context) <-chan struct{} { return a.changed.Watch(ctx) }
 
 // Usable reports whether the proxy has IPv6, and a route to each member in its configuration that has only IPv6 addresses.

@@ -13,6 +13,7 @@ import (
 	"isthmus.dev/isthmus/controlplane/translate"
 	"isthmus.dev/isthmus/mesh"
 	"isthmus.dev/isthmus/proxy/internal/proxytest"
+	"isthmus.dev/isthmus/proxy/internal/rewrite"
 	"isthmus.dev/isthmus/xds"
 )
 
@@ -32,10 +33,10 @@ func address(protocol corev3.SocketAddress_Protocol, ip string, number uint32) *
 }
 
 // additional applies a listener, and returns the additional addresses that Envoy gets.
-func additional(t *testing.T, a *Adapter, l *listenerv3.Listener) string {
+func additional(t *testing.T, driver *rewrite.Driver, l *listenerv3.Listener) string {
 	t.Helper()
 	in := proxytest.Must(xds.New("l", l))(t)
-	r, _ := a.Apply(xds.State{}.Apply(xds.ListenerType, []xds.Resource{in}, nil)).Get(xds.ListenerType, "l")
+	r, _ := driver.Apply(xds.State{}.Apply(xds.ListenerType, []xds.Resource{in}, nil)).Get(xds.ListenerType, "l")
 	got := &listenerv3.Listener{}
 	if err := r.Body.UnmarshalTo(got); err != nil {
 		t.Fatal(err)
@@ -77,7 +78,7 @@ func TestGatewaysListenOnIPv6WhereTheyHaveIt(t *testing.T) {
 		{"internal listener", mesh.Ingress, dual, &listenerv3.Listener{Name: "inside_80"}, "[]"},
 		{"sidecar", mesh.Sidecar, dual, web, "[]"},
 	} {
-		a := newAdapter(c.kind, slog.New(slog.DiscardHandler), &c.network)
+		a := rewrite.New(newAdapter(c.kind, slog.New(slog.DiscardHandler), &c.network).Steps()...)
 		if got := additional(t, a, c.listener); got != c.want {
 			t.Errorf("%s: got %s, want %s", c.why, got, c.want)
 		}
@@ -94,6 +95,7 @@ func TestGatewayAddressesFollowRoutes(t *testing.T) {
 	const four, six = "192.0.2.1:15443", "[fd00::1]:15443"
 	n := &fakeNetwork{}
 	a := newAdapter(mesh.Sidecar, slog.New(slog.DiscardHandler), n)
+	driver := rewrite.New(a.Steps()...)
 	for _, step := range []struct {
 		why      string
 		gateways []string
@@ -116,7 +118,7 @@ func TestGatewayAddressesFollowRoutes(t *testing.T) {
 		*n = step.network
 		a.refresh()
 		state := xds.State{}.Apply(xds.EndpointType, translate.Common(trust)[xds.EndpointType], nil)
-		r, _ := a.Apply(state).Get(xds.EndpointType, translate.GatewayClusterName("west"))
+		r, _ := driver.Apply(state).Get(xds.EndpointType, translate.GatewayClusterName("west"))
 		assignment := &endpointv3.ClusterLoadAssignment{}
 		if err := r.Body.UnmarshalTo(assignment); err != nil {
 			t.Fatal(err)

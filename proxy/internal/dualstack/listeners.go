@@ -1,12 +1,12 @@
 package dualstack
 
 import (
-	"slices"
-
 	corev3 "github.com/envoyproxy/go-control-plane/envoy/config/core/v3"
 	listenerv3 "github.com/envoyproxy/go-control-plane/envoy/config/listener/v3"
 	"google.golang.org/protobuf/proto"
 
+	"isthmus.dev/isthmus/mesh"
+	"isthmus.dev/isthmus/proxy/internal/rewrite"
 	"isthmus.dev/isthmus/xds"
 )
 
@@ -17,18 +17,14 @@ type port struct {
 	shared bool // SO_REUSEPORT
 }
 
-// followListeners updates a.listeners.
-func (a *Adapter) followListeners(state xds.State) {
-	changed, removed := xds.Diff(a.last, state, xds.ListenerType)
-	for _, name := range slices.Concat(changed, removed) {
-		delete(a.listeners, name)
-		r, _ := state.Get(xds.ListenerType, name)
-		l := &listenerv3.Listener{}
-		if r.Body.UnmarshalTo(l) != nil || !a.addIPv6(l) { // Envoy reports an invalid listener
-			continue
-		}
-		a.listeners[name], _ = xds.New(name, l) // what was decoded can be encoded
+func (a *Adapter) listenOnBoth(_ *rewrite.Call, r xds.Resource) xds.Resource {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	l := &listenerv3.Listener{}
+	if (a.kind == mesh.EastWest || a.kind == mesh.Ingress) && r.Body.UnmarshalTo(l) == nil && a.addIPv6(l) {
+		r, _ = xds.New(r.Name, l) // what was decoded can be encoded
 	}
+	return r
 }
 
 // addIPv6 adds "::" for each port that a listener has on 0.0.0.0, and reports whether it added any. Without ipv4_compat those

@@ -45,7 +45,6 @@ type Store struct {
 	names   chan []string          // from the control plane to Run
 	states  atomic.Pointer[states] // written by Run
 	changed bell.Bell
-	served  map[string]keyPair // owned by the caller of Apply
 }
 
 // New returns a Store with the cached credentials.

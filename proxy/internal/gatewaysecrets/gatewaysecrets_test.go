@@ -16,6 +16,7 @@ import (
 	"isthmus.dev/isthmus/api/workload"
 	"isthmus.dev/isthmus/internal/secretwatch/secrettest"
 	"isthmus.dev/isthmus/mesh"
+	"isthmus.dev/isthmus/proxy/internal/rewrite"
 	"isthmus.dev/isthmus/trust/store"
 	"isthmus.dev/isthmus/xds"
 )
@@ -29,14 +30,14 @@ type recorder struct {
 func (r recorder) Send(m *workload.SecretReport) error { r.reports <- m; return nil }
 
 // keyOf returns the key that Envoy gets for the credential "tls", or nil if the secret is withheld.
-func keyOf(t *testing.T, s *Store) []byte {
+func keyOf(t *testing.T, d *rewrite.Driver) []byte {
 	t.Helper()
 	const name = mesh.CredentialPrefix + "tls"
 	keyless, err := resourceOf(name, &mesh.Credential{Chain: []byte("from the control plane")})
 	if err != nil {
 		t.Fatal(err)
 	}
-	r, ok := s.Apply(xds.State{}.Apply(xds.SecretType, []xds.Resource{keyless}, nil)).Get(xds.SecretType, name)
+	r, ok := d.Apply(xds.State{}.Apply(xds.SecretType, []xds.Resource{keyless}, nil)).Get(xds.SecretType, name)
 	if !ok {
 		return nil
 	}
@@ -55,6 +56,7 @@ func TestKeysReachEnvoyButNotTheControlPlane(t *testing.T) {
 	}
 	config := Config{API: api.API, State: dir, Log: slog.New(slog.DiscardHandler)}
 	s, sent, wanted := New(config), recorder{reports: make(chan *workload.SecretReport, 100)}, make(chan []string)
+	driver := rewrite.New(s.Steps()...)
 	ctx, cancel := context.WithCancel(t.Context())
 	var running sync.WaitGroup
 	defer running.Wait()
@@ -72,7 +74,7 @@ func TestKeysReachEnvoyButNotTheControlPlane(t *testing.T) {
 		case <-time.After(time.Minute):
 			t.Fatalf("%s: no report", step)
 		}
-		if key := keyOf(t, s); !bytes.Equal(key, data["tls.key"]) || (key == nil) != (data == nil) {
+		if key := keyOf(t, driver); !bytes.Equal(key, data["tls.key"]) || (key == nil) != (data == nil) {
 			t.Fatalf("%s: Envoy gets another key", step)
 		}
 	}
@@ -83,7 +85,7 @@ func TestKeysReachEnvoyButNotTheControlPlane(t *testing.T) {
 	api.Put("tls", first)
 	expect("created", "", first)
 	want()
-	if !bytes.Equal(keyOf(t, s), first["tls.key"]) {
+	if !bytes.Equal(keyOf(t, driver), first["tls.key"]) {
 		t.Error("the key was withdrawn while the configuration still names it")
 	}
 	want("tls")
@@ -94,7 +96,8 @@ func TestKeysReachEnvoyButNotTheControlPlane(t *testing.T) {
 	expect("deleted", mesh.SecretMissing, second)
 
 	api.Fail(http.StatusServiceUnavailable)
-	for deadline := time.Now().Add(time.Minute); !bytes.Equal(keyOf(t, New(config)), second["tls.key"]); <-time.After(saveDelay) {
+	restarted := func() []byte { return keyOf(t, rewrite.New(New(config).Steps()...)) }
+	for deadline := time.Now().Add(time.Minute); !bytes.Equal(restarted(), second["tls.key"]); <-time.After(saveDelay) {
 		if time.Now().After(deadline) {
 			t.Fatal("a restarted agent does not have the last valid key")
 		}

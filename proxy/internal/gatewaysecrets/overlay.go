@@ -6,43 +6,47 @@ import (
 	corev3 "github.com/envoyproxy/go-control-plane/envoy/config/core/v3"
 	tlsv3 "github.com/envoyproxy/go-control-plane/envoy/extensions/transport_sockets/tls/v3"
 
+	"isthmus.dev/isthmus/internal/pmap"
 	"isthmus.dev/isthmus/mesh"
+	"isthmus.dev/isthmus/proxy/internal/rewrite"
 	"isthmus.dev/isthmus/xds"
 )
 
-// keyPair is a credential as an SDS secret.
-type keyPair struct {
-	of       *mesh.Credential
-	resource xds.Resource
-}
-
-// Apply replaces the control plane's certificates, which have no keys, by the gateway's own key pairs. A key pair stays for as
+// Steps replace the control plane's certificates, which have no keys, by the gateway's own key pairs. A key pair stays for as
 // long as the configuration names it. A certificate without one is withheld, because Envoy would reject it.
-func (s *Store) Apply(state xds.State) xds.State {
-	all, served := s.states.Load(), map[string]keyPair{}
-	var complete []xds.Resource
-	var withheld []string
-	for r := range state.All(xds.SecretType) {
+func (s *Store) Steps() []rewrite.Step {
+	all := s.states.Load()
+	served := map[string]*mesh.Credential{} // by the name of the resource
+	prepare := func(pass *rewrite.Pass) {
+		before := all
+		all = s.states.Load()
+		for name := range pmap.Diff(*before, *all) {
+			pass.Redo(xds.SecretType, mesh.CredentialPrefix+name)
+		}
+	}
+	complete := func(_ *rewrite.Call, r xds.Resource) xds.Resource {
 		name, isCredential := strings.CutPrefix(r.Name, mesh.CredentialPrefix)
 		if !isCredential || strings.Contains(name, "/") { // CA bundles are complete
-			continue
+			return r
 		}
-		pair := s.served[name]
-		if now := all.At(name); now != nil && now.Credential != nil && len(now.Credential.Key) > 0 && now.Credential != pair.of {
-			if resource, err := resourceOf(r.Name, now.Credential); err != nil {
-				s.cfg.Log.Error("cannot send a TLS Secret to envoy", "secret", name, "err", err)
-			} else {
-				pair = keyPair{now.Credential, resource}
-			}
+		if now := all.At(name); now != nil && now.Credential != nil && len(now.Credential.Key) > 0 {
+			served[r.Name] = now.Credential
 		}
-		if pair.of == nil {
-			withheld = append(withheld, r.Name)
-			continue
+		if served[r.Name] == nil {
+			return xds.Resource{}
 		}
-		served[name], complete = pair, append(complete, pair.resource)
+		r, err := resourceOf(r.Name, served[r.Name])
+		if err != nil {
+			s.cfg.Log.Error("cannot send a TLS Secret to envoy", "secret", name, "err", err)
+		}
+		return r
 	}
-	s.served = served
-	return state.Apply(xds.SecretType, complete, withheld)
+	forget := func(typeURL, name string) {
+		if typeURL == xds.SecretType {
+			delete(served, name)
+		}
+	}
+	return []rewrite.Step{{Prepare: prepare, Each: rewrite.Funcs{xds.SecretType: complete}, Forget: forget}}
 }
 
 func resourceOf(name string, c *mesh.Credential) (xds.Resource, error) {

@@ -19,6 +19,7 @@ import (
 	"google.golang.org/protobuf/types/known/anypb"
 
 	"isthmus.dev/isthmus/mesh/traffic"
+	"isthmus.dev/isthmus/proxy/internal/rewrite"
 	"isthmus.dev/isthmus/xds"
 )
 
@@ -38,39 +39,16 @@ func Split(tags map[string]string, name, value string) {
 	}
 }
 
-// Joiner rewrites listeners. The zero value is ready for use. It is not safe for concurrent use.
-type Joiner struct {
-	version string // of the listeners that joined was made from
-	joined  []xds.Resource
-	// byOriginal has the same listeners, by the version of the original.
-	byOriginal map[string]xds.Resource
-}
-
 var managerType = []byte(proto.MessageName(&hcmv3.HttpConnectionManager{}))
 
-// Apply returns the configuration that Envoy should get in place of state.
-func (j *Joiner) Apply(state xds.State) xds.State {
-	if version := state.Version(xds.ListenerType); version != j.version {
-		before := j.byOriginal
-		j.version, j.joined, j.byOriginal = version, nil, make(map[string]xds.Resource, len(before))
-		for r := range state.All(xds.ListenerType) {
-			joined, known := before[r.Version]
-			if !known && !bytes.Contains(r.Body.GetValue(), managerType) {
-				continue
-			}
-			if !known {
-				joined = joinListener(r)
-			}
-			j.joined, j.byOriginal[r.Version] = append(j.joined, joined), joined
-		}
-	}
-	return state.Apply(xds.ListenerType, j.joined, nil)
+// Steps returns the rewrite that joins the tags.
+func Steps() []rewrite.Step {
+	return []rewrite.Step{{Each: rewrite.Funcs{xds.ListenerType: joinListener}}}
 }
 
-// joinListener returns an invalid listener unchanged, for Envoy to reject.
-func joinListener(r xds.Resource) xds.Resource {
+func joinListener(_ *rewrite.Call, r xds.Resource) xds.Resource {
 	l := &listenerv3.Listener{}
-	if r.Body.UnmarshalTo(l) != nil {
+	if !bytes.Contains(r.Body.GetValue(), managerType) || r.Body.UnmarshalTo(l) != nil {
 		return r
 	}
 	for _, chain := range append(slices.Clip(l.FilterChains), l.DefaultFilterChain) {

@@ -8,7 +8,6 @@ import (
 	"slices"
 	"strings"
 	"sync"
-	"sync/atomic"
 	"time"
 
 	corev3 "github.com/envoyproxy/go-control-plane/envoy/config/core/v3"
@@ -27,6 +26,7 @@ import (
 
 	"isthmus.dev/isthmus/internal/xdsname"
 	"isthmus.dev/isthmus/mesh"
+	"isthmus.dev/isthmus/proxy/internal/rewrite"
 	"isthmus.dev/isthmus/xds"
 )
 
@@ -49,22 +49,14 @@ const (
 type Egress struct {
 	authv3.UnimplementedAuthorizationServer
 	network Network
-	slots   atomic.Pointer[func() map[slotKey]*corev3.Address]
+	// addresses are those of the copies, by the name of the original. The Driver's goroutine owns them.
+	addresses map[string]netip.AddrPort
 
-	// Owned by the caller of Apply.
-	last        xds.State
-	listeners   map[string]listenerCopy // by the name of the original
-	assignments map[string]assignment   // those that have marked slots, by name
-}
-
-type listenerCopy struct {
-	address  netip.AddrPort
-	resource xds.Resource
-}
-
-type assignment struct {
-	resource xds.Resource
-	slots    map[slotKey]*corev3.Address
+	mu sync.Mutex // guards the rest
+	// slots are the redirected ones, by load assignment.
+	slots map[string]map[slotKey]*corev3.Address
+	// index is their union, or nil. The next connection builds it, because endpoints can change more often than that.
+	index map[slotKey]*corev3.Address
 }
 
 // slotKey is what a listener's copy knows of a slot.
@@ -75,65 +67,38 @@ type slotKey struct {
 
 // NewEgress returns an Egress for a Network that has passed its Check.
 func NewEgress(n Network) *Egress {
-	return &Egress{network: n, listeners: map[string]listenerCopy{}, assignments: map[string]assignment{}}
+	return &Egress{network: n, addresses: map[string]netip.AddrPort{}, slots: map[string]map[slotKey]*corev3.Address{}}
 }
 
-// Apply returns the configuration that Envoy should get in place of state. Only one goroutine may call it.
-func (e *Egress) Apply(state xds.State) xds.State {
-	changed, removed := xds.Diff(e.last, state, xds.EndpointType)
-	if e.copyListeners(state) { // slots can precede their listener, or outlast it
-		changed = slices.AppendSeq(changed, maps.Keys(e.assignments))
-	}
-	affected := false
-	for _, name := range slices.Concat(removed, changed) {
-		_, had := e.assignments[name]
-		delete(e.assignments, name)
-		r, _ := state.Get(xds.EndpointType, name)
-		marked := bytes.Contains(r.Body.GetValue(), []byte(xdsname.OpaqueKey))
-		if marked {
-			e.assignments[name] = e.redirect(r)
-		}
-		affected = affected || had || marked
-	}
-	if affected {
-		e.indexSlots()
-	}
-	e.last = state
-	var listeners, assignments []xds.Resource
-	for _, l := range e.listeners {
-		listeners = append(listeners, l.resource)
-	}
-	for _, a := range e.assignments {
-		assignments = append(assignments, a.resource)
-	}
-	return state.Apply(xds.ListenerType, listeners, nil).Apply(xds.EndpointType, assignments, nil)
+// Steps implements xdsproxy.Rewrite.
+func (e *Egress) Steps() []rewrite.Step {
+	return []rewrite.Step{{Each: rewrite.Funcs{xds.ListenerType: e.addCopy, xds.EndpointType: e.redirect}, Forget: e.forget}}
 }
 
-// copyListeners reports whether a copy has come or gone. Every internal listener gets one, used or not, because the control
-// plane sends those ahead of the endpoints that need them.
-func (e *Egress) copyListeners(state xds.State) (differs bool) {
-	changed, removed := xds.Diff(e.last, state, xds.ListenerType)
-	for _, name := range slices.Concat(removed, changed) {
-		if !strings.HasPrefix(name, xdsname.EgressPrefix) {
-			continue
-		}
-		c, had := e.listeners[name]
-		if !had {
-			c.address = e.network.newAddress()
-		}
-		delete(e.listeners, name)
-		r, has := state.Get(xds.ListenerType, name)
-		if has {
-			var err error
-			c.resource, err = copyListener(r, c.address)
-			has = err == nil // Envoy reports an invalid original
-		}
-		if has {
-			e.listeners[name] = c
-		}
-		differs = differs || had != has
+func (e *Egress) forget(typeURL, name string) {
+	switch typeURL {
+	case xds.ListenerType:
+		delete(e.addresses, name)
+	case xds.EndpointType:
+		e.setSlots(name, nil)
 	}
-	return differs
+}
+
+func (e *Egress) addressOfCopy(listener string) netip.AddrPort {
+	if !e.addresses[listener].IsValid() {
+		e.addresses[listener] = e.network.newAddress()
+	}
+	return e.addresses[listener]
+}
+
+// addCopy copies every internal listener, used or not, because the control plane sends those ahead of the endpoints that need them.
+func (e *Egress) addCopy(call *rewrite.Call, r xds.Resource) xds.Resource {
+	if strings.HasPrefix(r.Name, xdsname.EgressPrefix) {
+		if copied, err := copyListener(r, e.addressOfCopy(r.Name)); err == nil {
+			call.Add(copied)
+		}
+	}
+	return r
 }
 
 func copyListener(r xds.Resource, at netip.AddrPort) (xds.Resource, error) {
@@ -173,52 +138,57 @@ func copyListener(r xds.Resource, at netip.AddrPort) (xds.Resource, error) {
 	return xds.New(l.Name, l)
 }
 
-// redirect leads the marked slots of a load assignment to the copies. It returns an invalid one unchanged, for Envoy to reject.
-func (e *Egress) redirect(r xds.Resource) assignment {
-	out, a := assignment{resource: r, slots: map[slotKey]*corev3.Address{}}, &endpointv3.ClusterLoadAssignment{}
-	if r.Body.UnmarshalTo(a) != nil {
-		return out
+// redirect leads the marked slots of a load assignment to the copies. Slots can precede their listener, or outlast it.
+func (e *Egress) redirect(call *rewrite.Call, r xds.Resource) xds.Resource {
+	slots, a := map[slotKey]*corev3.Address{}, &endpointv3.ClusterLoadAssignment{}
+	defer e.setSlots(r.Name, slots)
+	if !bytes.Contains(r.Body.GetValue(), []byte(xdsname.OpaqueKey)) || r.Body.UnmarshalTo(a) != nil {
+		return r
 	}
 	for _, group := range a.Endpoints {
 		for _, slot := range group.LbEndpoints {
 			own := slot.GetEndpoint().GetAddress()
-			c, copied := e.listeners[own.GetEnvoyInternalAddress().GetServerListenerName()]
-			if _, marked := slot.GetMetadata().GetFilterMetadata()[xdsname.OpaqueKey]; !marked || !copied {
+			listener := own.GetEnvoyInternalAddress().GetServerListenerName()
+			_, marked := slot.GetMetadata().GetFilterMetadata()[xdsname.OpaqueKey]
+			if !marked || !strings.HasPrefix(listener, xdsname.EgressPrefix) || !call.Has(xds.ListenerType, listener) {
 				continue
 			}
 			if slot.Metadata.TypedFilterMetadata == nil {
 				slot.Metadata.TypedFilterMetadata = map[string]*anypb.Any{}
 			}
-			slot.Metadata.TypedFilterMetadata[connectKey] = pack(EnvoyAddress(c.address))
-			out.slots[slotKey{c.address, slot.GetEndpoint().GetHostname()}] = own
+			at := e.addressOfCopy(listener)
+			slot.Metadata.TypedFilterMetadata[connectKey] = pack(EnvoyAddress(at))
+			slots[slotKey{at, slot.GetEndpoint().GetHostname()}] = own
 		}
 	}
-	out.resource, _ = xds.New(r.Name, a) // what was decoded can be encoded
-	return out
+	r, _ = xds.New(r.Name, a) // what was decoded can be encoded
+	return r
 }
 
-// indexSlots leaves the work to the next connection, because endpoints can change more often than that.
-func (e *Egress) indexSlots() {
-	all := slices.Collect(maps.Values(e.assignments))
-	index := sync.OnceValue(func() map[slotKey]*corev3.Address {
-		slots := map[slotKey]*corev3.Address{}
-		for _, a := range all {
-			maps.Copy(slots, a.slots)
-		}
-		return slots
-	})
-	e.slots.Store(&index)
+func (e *Egress) setSlots(assignment string, slots map[slotKey]*corev3.Address) {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	if len(slots)+len(e.slots[assignment]) > 0 {
+		e.slots[assignment], e.index = slots, nil
+	}
+	if len(slots) == 0 {
+		delete(e.slots, assignment)
+	}
 }
 
 // NameSlots gives the access log entries of the copies the local address that an internal listener reports: that of the slot.
 func (e *Egress) NameSlots(message *accesslogv3.StreamAccessLogsMessage) {
-	index := e.slots.Load()
-	if index == nil {
-		return
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	if e.index == nil {
+		e.index = map[slotKey]*corev3.Address{}
+		for _, slots := range e.slots {
+			maps.Copy(e.index, slots)
+		}
 	}
 	for _, entry := range message.GetTcpLogs().GetLogEntry() {
 		c := entry.GetCommonProperties()
-		if slot := (*index)()[slotKey{fromEnvoy(c.GetDownstreamLocalAddress()), c.GetTlsProperties().GetTlsSniHostname()}]; slot != nil {
+		if slot := e.index[slotKey{fromEnvoy(c.GetDownstreamLocalAddress()), c.GetTlsProperties().GetTlsSniHostname()}]; slot != nil {
 			c.DownstreamLocalAddress = slot
 		}
 	}

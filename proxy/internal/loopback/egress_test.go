@@ -25,6 +25,7 @@ import (
 	"sigs.k8s.io/yaml"
 
 	"isthmus.dev/isthmus/internal/xdsname"
+	"isthmus.dev/isthmus/proxy/internal/rewrite"
 	"isthmus.dev/isthmus/xds"
 )
 
@@ -48,7 +49,7 @@ func withSlot(t *testing.T, state xds.State, name, key string) xds.State {
 }
 
 func TestMarkedSlotsFollowTheirListener(t *testing.T) {
-	e := NewEgress(ownNetwork())
+	e := rewrite.New(NewEgress(ownNetwork()).Steps()...)
 	slots := withSlot(t, withSlot(t, xds.State{}, "tcp", xdsname.OpaqueKey), "http", "other")
 	for i, state := range []xds.State{slots, withEgress(t, slots), slots, withEgress(t, slots)} {
 		out, l := e.Apply(state), &listenerv3.Listener{}
@@ -76,7 +77,7 @@ func runCopy(t *testing.T, n Network, gateway net.Addr) string {
 	authv3.RegisterAuthorizationServer(server, e)
 	go func() { _ = server.Serve(agent) }()
 	t.Cleanup(server.Stop)
-	r, _ := e.Apply(withEgress(t, xds.State{})).Get(xds.ListenerType, "egress_west"+copySuffix)
+	r, _ := rewrite.New(e.Steps()...).Apply(withEgress(t, xds.State{})).Get(xds.ListenerType, "egress_west"+copySuffix)
 	cluster := func(name string, at net.Addr, more string) string {
 		return fmt.Sprintf("{name: %s, %s load_assignment: {cluster_name: c, endpoints: [{lb_endpoints: [{endpoint: {address: %s}}]}]}}",
 			name, more, protojson.Format(EnvoyAddress(addressOf(at))))
@@ -94,7 +95,7 @@ func runCopy(t *testing.T, n Network, gateway net.Addr) string {
 		_, _ = envoy.Process.Kill(), envoy.Wait()
 		t.Log(output)
 	})
-	return e.listeners["egress_west"].address.String()
+	return e.addresses["egress_west"].String()
 }
 
 func TestCopyLeadsOnlyTheProxysUserToTheGateway(t *testing.T) {

@@ -2,8 +2,8 @@ package ondemand
 
 import (
 	"context"
+	"fmt"
 	"maps"
-	"slices"
 	"strings"
 	"sync"
 	"time"
@@ -20,6 +20,7 @@ import (
 	"isthmus.dev/isthmus/internal/bell"
 	"isthmus.dev/isthmus/internal/xdsname"
 	"isthmus.dev/isthmus/mesh"
+	"isthmus.dev/isthmus/proxy/internal/rewrite"
 	"isthmus.dev/isthmus/xds"
 )
 
@@ -32,12 +33,8 @@ const EdgeLogName = "imports"
 type Edge struct {
 	due bell.Bell
 
-	// Owned by the caller of Apply.
-	last      xds.State
-	listeners map[string]edgeListener // by name
-
 	mu    sync.Mutex           // guards the rest
-	hosts map[uint32]string    // by the port of their listeners
+	hosts map[string]string    // by the names of their listeners
 	used  map[string]time.Time // the last report of a connection to each host
 	// sent are the subscriptions of the present stream. differs is set if they may not be the hosts of used.
 	sent    map[string]bool
@@ -45,45 +42,32 @@ type Edge struct {
 	expiry  *time.Timer // nil while used is empty
 }
 
-type edgeListener struct {
-	resource xds.Resource
-	port     uint32
-}
-
 // NewEdge returns an Edge that has seen no connection.
 func NewEdge() *Edge {
-	return &Edge{listeners: map[string]edgeListener{}, hosts: map[uint32]string{}, used: map[string]time.Time{}, sent: map[string]bool{}}
+	return &Edge{hosts: map[string]string{}, used: map[string]time.Time{}, sent: map[string]bool{}}
 }
 
-// Apply adds the access log [EdgeLogName] to the listeners of imports. If the control plane added it, an upgrade would drain the
+// Steps add the access log [EdgeLogName] to the listeners of imports. If the control plane added it, an upgrade would drain the
 // connections of running proxies.
-func (e *Edge) Apply(state xds.State) xds.State {
-	changed, removed := xds.Diff(e.last, state, xds.ListenerType)
-	e.last = state
+func (e *Edge) Steps() []rewrite.Step {
+	return []rewrite.Step{{Each: rewrite.Funcs{xds.ListenerType: rewrite.Try(e.addLog)}, Forget: func(typeURL, name string) {
+		e.mu.Lock()
+		defer e.mu.Unlock()
+		if typeURL == xds.ListenerType {
+			delete(e.hosts, name)
+		}
+	}}}
+}
+
+func (e *Edge) addLog(_ *rewrite.Call, r xds.Resource) (xds.Resource, error) {
+	l := &listenerv3.Listener{}
+	if !strings.HasPrefix(r.Name, xdsname.EdgePrefix) || r.Body.UnmarshalTo(l) != nil || logConnections(l.DefaultFilterChain) != nil {
+		return r, nil
+	}
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	for _, name := range slices.Concat(removed, changed) {
-		delete(e.hosts, e.listeners[name].port)
-		delete(e.listeners, name)
-	}
-	for _, name := range changed {
-		r, _ := state.Get(xds.ListenerType, name)
-		l := &listenerv3.Listener{}
-		// Envoy reports an invalid listener.
-		if !strings.HasPrefix(name, xdsname.EdgePrefix) || r.Body.UnmarshalTo(l) != nil || logConnections(l.DefaultFilterChain) != nil {
-			continue
-		}
-		if logged, err := xds.New(name, l); err == nil {
-			port := l.GetAddress().GetSocketAddress().GetPortValue()
-			e.listeners[name] = edgeListener{logged, port}
-			e.hosts[port], _, _ = strings.Cut(l.GetDefaultFilterChain().GetName(), ":")
-		}
-	}
-	all := make([]xds.Resource, 0, len(e.listeners))
-	for _, l := range e.listeners {
-		all = append(all, l.resource)
-	}
-	return state.Apply(xds.ListenerType, all, nil)
+	e.hosts[r.Name], _, _ = strings.Cut(l.GetDefaultFilterChain().GetName(), ":")
+	return xds.New(r.Name, l)
 }
 
 func logConnections(chain *listenerv3.FilterChain) error {
@@ -118,7 +102,8 @@ func (e *Edge) Connected(message *accesslogv3.StreamAccessLogsMessage) {
 	defer e.mu.Unlock()
 	now := time.Now()
 	for _, entry := range message.GetTcpLogs().GetLogEntry() {
-		host := e.hosts[entry.GetCommonProperties().GetDownstreamLocalAddress().GetSocketAddress().GetPortValue()]
+		port := entry.GetCommonProperties().GetDownstreamLocalAddress().GetSocketAddress().GetPortValue()
+		host := e.hosts[fmt.Sprint(xdsname.EdgePrefix, port)]
 		if host == "" {
 			continue
 		}
@@ -175,7 +160,7 @@ func (e *Edge) Subscriptions(restart bool) (add, drop []string) {
 // Watch signals when Subscriptions may have something new, as bell.Bell.Watch does.
 func (e *Edge) Watch(ctx context.Context) <-chan struct{} { return e.due.Watch(ctx) }
 
-// Outdated reports false: the result of Apply depends only on its argument.
+// Outdated reports false: the steps depend only on the configuration.
 func (e *Edge) Outdated() bool { return false }
 
 // Observe does nothing, because the control plane does not respond to these subscriptions.

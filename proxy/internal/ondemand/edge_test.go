@@ -11,6 +11,7 @@ import (
 	dataaccesslogv3 "github.com/envoyproxy/go-control-plane/envoy/data/accesslog/v3"
 	accesslogv3 "github.com/envoyproxy/go-control-plane/envoy/service/accesslog/v3"
 
+	"isthmus.dev/isthmus/proxy/internal/rewrite"
 	"isthmus.dev/isthmus/xds"
 )
 
@@ -22,13 +23,14 @@ func TestEdgeSubscribesToAnImportWhileItHasConnections(t *testing.T) {
 	}
 	synctest.Test(t, func(t *testing.T) {
 		e := NewEdge()
+		driver := rewrite.New(e.Steps()...)
 		listen := func(host string) {
 			l := &listenerv3.Listener{Name: "edge_20000", Address: at(20000), DefaultFilterChain: &listenerv3.FilterChain{Name: host + ":80"}}
 			r, err := xds.New(l.Name, l)
 			if err != nil {
 				t.Fatal(err)
 			}
-			e.Apply(xds.State{}.Apply(xds.ListenerType, []xds.Resource{r}, nil))
+			driver.Apply(xds.State{}.Apply(xds.ListenerType, []xds.Resource{r}, nil))
 		}
 		connect := func(port uint32) {
 			entry := &dataaccesslogv3.TCPAccessLogEntry{CommonProperties: &dataaccesslogv3.AccessLogCommon{DownstreamLocalAddress: at(port)}}

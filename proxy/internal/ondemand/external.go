@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"isthmus.dev/isthmus/proxy/internal/external"
+	"isthmus.dev/isthmus/proxy/internal/rewrite"
 	"isthmus.dev/isthmus/xds"
 )
 
@@ -101,20 +102,44 @@ func (l *Loader) expireAliases(now time.Time) {
 	}
 }
 
-// Outdated reports whether Apply would give another result for the same state.
+// Outdated reports whether the steps would give another result for the same state.
 func (l *Loader) Outdated() bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return l.outdated
 }
 
-// withAliases adds the listeners and routes of the aliases to a configuration.
-func (l *Loader) withAliases(state xds.State) xds.State {
+// aliasStep adds the listeners and routes of the aliases.
+func (l *Loader) aliasStep() rewrite.Step {
+	var before, routes map[string]bool
+	return rewrite.Step{
+		Source: func(state xds.State) xds.State {
+			before = routes
+			state, routes = l.withAliases(state)
+			return state
+		},
+		Prepare: func(pass *rewrite.Pass) { pass.RedoToggled(xds.RouteType, before, routes) },
+		Each: rewrite.Funcs{xds.RouteType: func(call *rewrite.Call, r xds.Resource) xds.Resource {
+			if !routes[r.Name] {
+				return r
+			}
+			if copied, err := forAnyHost(r); err != nil {
+				l.cfg.Log.Warn("cannot copy the routes of a wildcard host", "routes", r.Name, "err", err)
+			} else {
+				call.Add(copied)
+			}
+			return r
+		}},
+	}
+}
+
+// withAliases adds the listeners of the aliases to a configuration, and names the routes of which they need copies.
+func (l *Loader) withAliases(state xds.State) (xds.State, map[string]bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.outdated = false
 	if len(l.aliases) == 0 {
-		return state
+		return state, nil
 	}
 	var listeners []xds.Resource
 	routes := map[string]bool{}
@@ -134,19 +159,7 @@ func (l *Loader) withAliases(state xds.State) xds.State {
 			routes[c.routes] = true
 		}
 	}
-	for name := range routes {
-		original, ok := state.Get(xds.RouteType, name)
-		if !ok {
-			continue
-		}
-		copied, err := forAnyHost(original)
-		if err != nil {
-			l.cfg.Log.Warn("cannot copy the routes of a wildcard host", "routes", name, "err", err)
-			continue
-		}
-		state = state.Apply(xds.RouteType, []xds.Resource{copied}, nil)
-	}
-	return state.Apply(xds.ListenerType, listeners, nil)
+	return state.Apply(xds.ListenerType, listeners, nil), routes
 }
 
 // retarget returns the destination with which a connection returns to Envoy. On a port that no ServiceEntry lists, that is the

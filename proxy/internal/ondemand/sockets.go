@@ -15,6 +15,7 @@ import (
 
 	"isthmus.dev/isthmus/internal/byhost"
 	"isthmus.dev/isthmus/proxy/internal/loopback"
+	"isthmus.dev/isthmus/proxy/internal/rewrite"
 	"isthmus.dev/isthmus/xds"
 )
 
@@ -33,18 +34,10 @@ type sockets struct {
 	// addresses and gates replace Unix sockets, by file name. They do not change after ListenOn.
 	addresses map[string]netip.AddrPort
 	gates     map[string]*loopback.Gate
-	// withPath and withAddress are owned by the caller of Apply.
-	withPath, withAddress moved
-}
-
-// moved caches the resources whose socket has been set.
-type moved map[hop]struct {
-	from     string // the version of the original
-	resource xds.Resource
 }
 
 // ListenOn replaces the Unix sockets with loopback connections, which carry resets, and returns the listener for Serve.
-// It must precede Apply. Close must follow, even after an error.
+// It must precede the first configuration. Close must follow, even after an error.
 func (l *Loader) ListenOn(network loopback.Network) (net.Listener, error) {
 	listener, err := network.Listen()
 	if err != nil {
@@ -80,14 +73,9 @@ func (l *Loader) connect(socket string) (net.Conn, error) {
 	return net.Dial("unix", filepath.Join(l.cfg.Dir, socket))
 }
 
-// Apply returns the configuration that Envoy should get in place of state: the control plane cannot know where the sockets
-// are. Only one goroutine may call it.
-func (l *Loader) Apply(state xds.State) xds.State {
-	state = l.detecting.Apply(l.withAliases(l.sockets.withPath.apply(state, l.setPath)))
-	if l.sockets.addresses == nil {
-		return state
-	}
-	return l.sockets.withAddress.apply(state, l.setAddress)
+// Steps implements xdsproxy.Rewrite. The control plane cannot know where the sockets are.
+func (l *Loader) Steps() []rewrite.Step {
+	return []rewrite.Step{l.aliasStep(), editHops(l.setPath), l.detecting.Step(), editHops(l.setAddress)}
 }
 
 func (l *Loader) setPath(m proto.Message, socket string) {
@@ -116,24 +104,17 @@ func (l *Loader) setAddress(m proto.Message, socket string) {
 	}
 }
 
-// apply changes the resources of the hops.
-func (m *moved) apply(state xds.State, change func(m proto.Message, socket string)) xds.State {
-	if *m == nil {
-		*m = moved{}
-	}
-	for _, hop := range hops {
-		r, ok := state.Get(hop.typeURL, hop.name)
-		if !ok {
-			continue
+// editHops returns a step that changes the resources of the hops.
+func editHops(change func(m proto.Message, socket string)) rewrite.Step {
+	edit := func(_ *rewrite.Call, r xds.Resource) xds.Resource {
+		for _, hop := range hops {
+			if hop.name == r.Name && hop.typeURL == r.Body.TypeUrl {
+				return edited(r, func(m proto.Message) { change(m, hop.socket) })
+			}
 		}
-		cached := (*m)[hop]
-		if cached.from != r.Version {
-			cached.from, cached.resource = r.Version, edited(r, func(m proto.Message) { change(m, hop.socket) })
-			(*m)[hop] = cached
-		}
-		state = state.Apply(hop.typeURL, []xds.Resource{cached.resource}, nil)
+		return r
 	}
-	return state
+	return rewrite.Step{Each: rewrite.Funcs{xds.ClusterType: edit, xds.ListenerType: edit}}
 }
 
 // edited returns an invalid resource unchanged, for Envoy to reject.

@@ -26,6 +26,7 @@ import (
 	"isthmus.dev/isthmus/mesh"
 	"isthmus.dev/isthmus/proxy/internal/identity"
 	"isthmus.dev/isthmus/proxy/internal/proxytest"
+	"isthmus.dev/isthmus/proxy/internal/rewrite"
 	"isthmus.dev/isthmus/trust/anchor"
 	"isthmus.dev/isthmus/trust/ca"
 	"isthmus.dev/isthmus/trust/store"
@@ -78,6 +79,7 @@ func (f *federation) identity(cluster mesh.ClusterName, kind mesh.ProxyKind, nam
 // agent is a running Service. No Envoy is in front of a hub's, so members dial its own listener.
 type agent struct {
 	*Service
+	*rewrite.Driver
 	t        *testing.T
 	settings tunnels.Config
 	stop     func()
@@ -96,6 +98,7 @@ func (f *federation) gateway(cluster mesh.ClusterName) Config {
 
 func (f *federation) run(cluster mesh.ClusterName, config Config) *agent {
 	a := &agent{Service: New(config), t: f.t, settings: tunnels.Config{Federation: proxytest.Federation, Self: cluster}}
+	a.Driver = rewrite.New(a.Steps()...)
 	ctx, cancel := context.WithCancel(f.t.Context())
 	var running sync.WaitGroup
 	running.Go(func() { _ = a.Run(ctx) })

@@ -26,6 +26,7 @@ import (
 	"isthmus.dev/isthmus/internal/tunnels"
 	"isthmus.dev/isthmus/mesh"
 	"isthmus.dev/isthmus/proxy/internal/identity"
+	"isthmus.dev/isthmus/proxy/internal/rewrite"
 	"isthmus.dev/isthmus/trust/anchor"
 	proxyid "isthmus.dev/isthmus/trust/identity"
 	"isthmus.dev/isthmus/trust/store"
@@ -54,9 +55,7 @@ type Service struct {
 	member     *member
 	hub        *hub
 
-	// Owned by Apply.
-	version string       // of the Envoy cluster that config is from
-	cluster xds.Resource // what Envoy gets instead
+	failed bool // the last configuration was ignored; owned by the Driver's goroutine
 }
 
 // New returns a Service, which works while [Service.Run] runs.
@@ -67,26 +66,36 @@ func New(config Config) *Service {
 	return s
 }
 
-// Apply takes the tunnels from a configuration, and points their Envoy cluster at this agent. It implements xdsproxy.Rewrite.
-func (s *Service) Apply(state xds.State) xds.State {
-	r, ok := state.Get(xds.ClusterType, tunnels.Cluster)
-	if r.Version != s.version {
-		config, cluster := &tunnels.Config{}, r
-		if ok {
-			var err error
-			if cluster, err = s.read(r, config); err != nil {
-				s.Log.Error("ignoring the configuration of the tunnels", "err", err)
-				return state
-			}
+// Steps take the tunnels from a configuration, and point their Envoy cluster at this agent. It implements xdsproxy.Rewrite.
+func (s *Service) Steps() []rewrite.Step {
+	retry := func(pass *rewrite.Pass) {
+		if s.failed {
+			pass.Redo(xds.ClusterType, tunnels.Cluster)
 		}
-		s.version, s.cluster = r.Version, cluster
-		s.config.Store(config)
-		s.configured.Ring()
 	}
-	if !ok {
-		return state
+	forget := func(typeURL, name string) {
+		if typeURL == xds.ClusterType && name == tunnels.Cluster {
+			s.config.Store(&tunnels.Config{})
+			s.configured.Ring()
+		}
 	}
-	return state.Apply(xds.ClusterType, []xds.Resource{s.cluster}, nil)
+	return []rewrite.Step{{Prepare: retry, Each: rewrite.Funcs{xds.ClusterType: s.configure}, Forget: forget}}
+}
+
+func (s *Service) configure(_ *rewrite.Call, r xds.Resource) xds.Resource {
+	if r.Name != tunnels.Cluster {
+		return r
+	}
+	config := &tunnels.Config{}
+	cluster, err := s.read(r, config)
+	s.failed = err != nil
+	if s.failed {
+		s.Log.Error("ignoring the configuration of the tunnels", "err", err)
+		return r
+	}
+	s.config.Store(config)
+	s.configured.Ring()
+	return cluster
 }
 
 func (s *Service) read(r xds.Resource, config *tunnels.Config) (xds.Resource, error) {

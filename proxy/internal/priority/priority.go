@@ -6,8 +6,6 @@
 package priority
 
 import (
-	"maps"
-	"slices"
 	"time"
 
 	clusterv3 "github.com/envoyproxy/go-control-plane/envoy/config/cluster/v3"
@@ -17,6 +15,7 @@ import (
 	typev3 "github.com/envoyproxy/go-control-plane/envoy/type/v3"
 	"google.golang.org/protobuf/proto"
 
+	"isthmus.dev/isthmus/proxy/internal/rewrite"
 	"isthmus.dev/isthmus/xds"
 )
 
@@ -33,101 +32,113 @@ const (
 
 // Padder pads the configuration of one Envoy. Its maps are by cluster name. Only one goroutine may use it.
 type Padder struct {
-	last xds.State
+	driver *rewrite.Driver
+	now    time.Time // of the current Apply
 	// highest is the highest priority that a cluster has had, if that is not 0.
 	highest map[string]uint32
 	parts   map[string][]string // of aggregate clusters
 	// rebuilt and removed have the times of these events, for clusters in highest.
 	rebuilt, removed map[string]time.Time
-	// clusters and assignments replace those of the control plane.
-	clusters, assignments map[string]xds.Resource
+	padded           map[string]bool // the load assignments that have padding
+	// padding is paddingCluster, once it is needed. recount is set if it may have to grow.
+	padding []xds.Resource
+	recount bool
 }
 
 // New returns a Padder for an Envoy that has no configuration yet.
 func New() *Padder {
-	return &Padder{
+	p := &Padder{
 		highest: map[string]uint32{}, parts: map[string][]string{},
-		rebuilt: map[string]time.Time{}, removed: map[string]time.Time{},
-		clusters: map[string]xds.Resource{}, assignments: map[string]xds.Resource{},
+		rebuilt: map[string]time.Time{}, removed: map[string]time.Time{}, padded: map[string]bool{},
 	}
+	each := rewrite.Funcs{xds.ClusterType: p.padCluster, xds.EndpointType: p.padAssignment}
+	p.driver = rewrite.New(rewrite.Step{Prepare: p.prepare, Each: each, Forget: p.forget})
+	return p
 }
 
 // Apply returns the configuration that Envoy should get in place of state. Unless again is 0, the caller must call Apply
 // after that time, to remove padding that is no longer needed.
 func (p *Padder) Apply(state xds.State, now time.Time) (_ xds.State, again time.Duration) {
-	p.expire(now)
-	clusters, removed := xds.Diff(p.last, state, xds.ClusterType)
-	assignments, emptied := xds.Diff(p.last, state, xds.EndpointType)
-	p.last = state
-	for _, name := range slices.Concat(clusters, removed) {
-		p.updateCluster(name, now)
+	p.now = now
+	state = p.driver.Apply(state)
+	if p.recount {
+		p.padAggregates()
+		p.recount = false
 	}
-	for _, name := range slices.Concat(clusters, assignments, emptied) {
-		p.updateAssignment(name)
-	}
-	p.padAggregates()
-	for name := range p.assignments {
+	for name := range p.padded {
 		if left := warming - now.Sub(p.rebuilt[name]); again == 0 || left < again {
 			again = left
 		}
 	}
-	state = state.Apply(xds.ClusterType, slices.Collect(maps.Values(p.clusters)), nil)
-	return state.Apply(xds.EndpointType, slices.Collect(maps.Values(p.assignments)), nil), again
+	return state.Apply(xds.ClusterType, p.padding, nil), again
 }
 
-func (p *Padder) expire(now time.Time) {
+func (p *Padder) prepare(pass *rewrite.Pass) {
+	pass.Redo(xds.EndpointType, pass.Changed[xds.ClusterType]...)
 	for name, at := range p.rebuilt {
-		if now.Sub(at) >= warming {
+		if p.now.Sub(at) >= warming {
 			delete(p.rebuilt, name)
-			delete(p.assignments, name)
+			pass.Redo(xds.EndpointType, name)
 		}
 	}
 	for name, at := range p.removed {
-		if now.Sub(at) >= longestRequest {
+		if p.now.Sub(at) >= longestRequest {
 			delete(p.removed, name)
 			delete(p.highest, name)
 		}
 	}
 }
 
-func (p *Padder) updateCluster(name string, now time.Time) {
-	delete(p.clusters, name)
+func (p *Padder) forget(typeURL, name string) {
+	switch typeURL {
+	case xds.EndpointType:
+		delete(p.padded, name)
+	case xds.ClusterType:
+		delete(p.parts, name)
+		if p.highest[name] > 0 {
+			p.removed[name] = p.now
+		}
+	}
+}
+
+func (p *Padder) padCluster(_ *rewrite.Call, r xds.Resource) xds.Resource {
+	name := r.Name
 	delete(p.parts, name)
 	delete(p.removed, name)
 	c, aggregate := &clusterv3.Cluster{}, &aggregatev3.ClusterConfig{}
 	switch {
-	case !p.decode(xds.ClusterType, name, c):
-		if p.highest[name] > 0 {
-			p.removed[name] = now
-		}
+	case r.Body.UnmarshalTo(c) != nil:
 	case c.GetClusterType().GetTypedConfig().UnmarshalTo(aggregate) == nil:
-		p.parts[name] = aggregate.Clusters
+		p.parts[name], p.recount = aggregate.Clusters, true
 		aggregate.Clusters = append(aggregate.Clusters, paddingCluster)
 		_ = c.GetClusterType().TypedConfig.MarshalFrom(aggregate) // what was decoded can be encoded
 		// In panic mode the padding would get a share. Without it, the last resort is the first part's panic mode.
 		c.CommonLbConfig = noPanic()
-		r := encode(name, c)
+		r = encode(name, c)
 		r.Composite = true // Envoy must get paddingCluster first
-		p.clusters[name] = r
 	case c.LoadAssignment != nil: // removing this padding would be another rebuild, so it stays
 		if !p.pad(name, c.LoadAssignment) {
-			return
+			return r
 		}
 		if c.GetType() == clusterv3.Cluster_LOGICAL_DNS { // allows only one endpoint
 			c.ClusterDiscoveryType = &clusterv3.Cluster_Type{Type: clusterv3.Cluster_STRICT_DNS}
 		}
-		p.clusters[name] = encode(name, c)
+		return encode(name, c)
 	case p.highest[name] > 0:
-		p.rebuilt[name] = now
+		p.rebuilt[name] = p.now
 	}
+	return r
 }
 
-func (p *Padder) updateAssignment(name string) {
-	delete(p.assignments, name)
+// padAssignment runs after padCluster, as rewrite.Types has it.
+func (p *Padder) padAssignment(_ *rewrite.Call, r xds.Resource) xds.Resource {
+	delete(p.padded, r.Name)
 	a := &endpointv3.ClusterLoadAssignment{}
-	if p.decode(xds.EndpointType, name, a) && p.pad(name, a) && !p.rebuilt[name].IsZero() {
-		p.assignments[name] = encode(name, a)
+	if r.Body.UnmarshalTo(a) != nil || !p.pad(r.Name, a) || p.rebuilt[r.Name].IsZero() {
+		return r
 	}
+	p.padded[r.Name] = true
+	return encode(r.Name, a)
 }
 
 // pad records the priorities of a cluster's endpoints. If it has had more, pad adds padding and returns true.
@@ -152,7 +163,7 @@ func (p *Padder) raise(name string, priority uint32) bool {
 	if priority <= p.highest[name] {
 		return false
 	}
-	p.highest[name] = priority
+	p.highest[name], p.recount = priority, true
 	return true
 }
 
@@ -175,7 +186,7 @@ func (p *Padder) padAggregates() {
 		a.Endpoints = append(a.Endpoints, padding(priority))
 	}
 	c := &clusterv3.Cluster{Name: paddingCluster, LoadAssignment: a, CommonLbConfig: noPanic()}
-	p.clusters[paddingCluster] = encode(paddingCluster, c)
+	p.padding = []xds.Resource{encode(paddingCluster, c)}
 }
 
 // padding returns one unhealthy endpoint. If panic mode selects it, port 0 refuses the connection, and Envoy retries.
@@ -195,12 +206,6 @@ func padding(priority uint32) *endpointv3.LocalityLbEndpoints {
 
 func noPanic() *clusterv3.Cluster_CommonLbConfig {
 	return &clusterv3.Cluster_CommonLbConfig{HealthyPanicThreshold: &typev3.Percent{}}
-}
-
-// decode returns false for a resource that is missing or invalid. Envoy reports an invalid one.
-func (p *Padder) decode(typeURL, name string, into proto.Message) bool {
-	r, ok := p.last.Get(typeURL, name)
-	return ok && r.Body.UnmarshalTo(into) == nil
 }
 
 func encode(name string, m proto.Message) xds.Resource {

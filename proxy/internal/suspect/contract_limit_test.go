@@ -31,9 +31,9 @@ func limitsUpstreams(t *testing.T, s *sidecar) {
 		{"half remains for a failover", translate.GatewayClusterName("west"), s.served, 516, none},
 		{"requests share connections", "outbound|8080|east|" + reviewsHost, s.served, none, none},
 		{"a rule's lower limit stays", limited, s.served, 8, none},
-		{"dedicated WebSockets stay below a gateway's limit", twinPrefix + limited, twins.Apply(s.sent), 8, 438},
+		{"dedicated WebSockets stay below a gateway's limit", twinPrefix + limited, rewritten(&twins, s.sent), 8, 438},
 	} {
-		r, _ := limiter.Apply(c.state).Get(xds.ClusterType, c.cluster)
+		r, _ := rewritten(limiter, c.state).Get(xds.ClusterType, c.cluster)
 		got := within[*clusterv3.CircuitBreakers_Thresholds](r)
 		if len(got) != 1 || got[0].MaxConnections.GetValue() != c.connections || got[0].MaxRequests.GetValue() != c.requests {
 			t.Errorf("%s has the limits %v, want %d connections and %d requests: %s", c.cluster, got, c.connections, c.requests, c.why)

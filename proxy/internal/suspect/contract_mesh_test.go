@@ -50,6 +50,7 @@ type sidecar struct {
 	stream     *meshtest.Proxy
 	// sent is the control plane's configuration, and served is Envoy's.
 	sent, served xds.State
+	history      []xds.State // every value of sent
 
 	dir      string
 	own      *identity.Identity
@@ -123,6 +124,7 @@ func (s *sidecar) receive(t *testing.T, what string, ok func(xds.State) bool) {
 	s.sent = s.stream.Wait(what, func(state xds.State) bool {
 		return ok(state) && len(dangling(state, translate.OwnCertificate, translate.SystemSecret)) == 0 // the agent adds those two
 	})
+	s.history = append(s.history, s.sent)
 	s.publish(t)
 }
 

@@ -38,12 +38,13 @@ import (
 // If it fails after a change of the translator, released agents misread the new output too.
 func TestRewritesUnderstandTheTranslator(t *testing.T) {
 	s := newSidecar(t)
+	unchecked := s.proxy.Rewrites()
 	for _, step := range []struct {
-		name  string
+		name  string // starts with that of a rewrite
 		check func(*testing.T, *sidecar)
 	}{
 		{"xdsproxy finds anchors and names", findsAnchorsAndNames},
-		{"xdsproxy moves its ports", movesPorts},
+		{"ports moves those of the proxy", movesPorts},
 		{"ondemand completes sockets and loads", completesSocketsAndLoads},
 		{"detect replaces the HTTP inspector", replacesInspector},
 		{"external and ondemand copy a wildcard's listeners", copiesWildcard},
@@ -53,14 +54,28 @@ func TestRewritesUnderstandTheTranslator(t *testing.T) {
 		{"websocket makes twins that servers accept", makesTwins},
 		{"upstreamlimit finds gateways and applications", limitsUpstreams},
 		{"jointags joins the tags of requests", joinsTags},
+		{"loopback leads TCP slots to a copy", leadsOverLoopback},
+		{"deadport closes an inbound port", closesDeadPort},
+		{"dualstack removes a gateway without a route", removesUnroutedGateway},
+		{"gatewayports splits the listener", splitsGateway},
+		{"parking finds the tunnels", findsTunnels},
+		{"keepalive stays as it was opened", holdsKeepalive},
+		{"gatewaysecrets withholds a certificate without a key", withholdsKeyless},
+		{"files closes a cluster whose file is missing", closesWithoutFile},
 		{"priority pads", padsPriorities},
+		{"all give the result from scratch", equalsScratch},
+		{"all work as much among ten times the hosts", followsTheChange},
 	} {
+		unchecked = slices.DeleteFunc(unchecked, func(name string) bool { return strings.HasPrefix(step.name, name+" ") })
 		t.Run(step.name, func(t *testing.T) {
 			step.check(t, s)
 			if missing := dangling(s.served); len(missing) > 0 {
 				t.Errorf("Envoy's configuration refers to resources that it lacks: %q", missing)
 			}
 		})
+	}
+	if len(unchecked) > 0 {
+		t.Errorf("the rewrites %q have no step in this test", unchecked)
 	}
 }
 

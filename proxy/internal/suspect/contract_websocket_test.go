@@ -26,7 +26,7 @@ func makesTwins(t *testing.T, s *sidecar) {
 	}
 	var twins websocket.Twins
 	twins.Observe(request)
-	state := twins.Apply(s.sent)
+	state := rewritten(&twins, s.sent)
 	if missing := dangling(state, translate.OwnCertificate, translate.SystemSecret); len(missing) > 0 {
 		t.Errorf("the twins refer to resources that Envoy lacks: %q", missing)
 	}

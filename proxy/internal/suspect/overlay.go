@@ -11,78 +11,53 @@ import (
 	endpointv3 "github.com/envoyproxy/go-control-plane/envoy/config/endpoint/v3"
 
 	"isthmus.dev/isthmus/internal/xdsname"
+	"isthmus.dev/isthmus/proxy/internal/rewrite"
 	"isthmus.dev/isthmus/xds"
 )
 
-// overlay writes marks into the configuration for Envoy. It remembers its results, so that an update from the control
-// plane costs no more decoding than what it changes.
+// overlay writes marks into the configuration for Envoy.
 type overlay struct {
-	listenerVersion string
-	listeners       []xds.Resource
-	// logged are the same listeners, by the version of the original.
-	logged map[string]xds.Resource
-
 	marks *marks
 	// unreachable are the clusters whose gateway addresses are all suspected, with the mildest of their verdicts.
 	unreachable map[string]verdict
-	// assignments are the marked load assignments, by the version of the original. Body is nil if none is needed.
-	assignments map[string]xds.Resource
 }
 
-func (o *overlay) apply(state xds.State, m *marks) xds.State {
-	if version := state.Version(xds.ListenerType); version != o.listenerVersion {
-		o.listenerVersion = version
-		o.addLogs(state)
+// addLog makes a listener report to the agent.
+func addLog(_ *rewrite.Call, r xds.Resource) (xds.Resource, error) {
+	switch {
+	case strings.HasPrefix(r.Name, xdsname.EgressPrefix):
+		return withSlotLog(r)
+	case hasRetries(r):
+		return withAttemptLog(r)
 	}
-	return state.Apply(xds.ListenerType, o.listeners, nil).Apply(xds.EndpointType, o.marked(state, m), nil)
+	return r, nil
 }
 
-// addLogs prepares the listeners that report to the agent.
-func (o *overlay) addLogs(state xds.State) {
-	before := o.logged
-	o.listeners, o.logged = nil, make(map[string]xds.Resource, len(before))
-	for r := range state.All(xds.ListenerType) {
-		logged, known := before[r.Version]
-		var err error
-		switch {
-		case known:
-		case strings.HasPrefix(r.Name, xdsname.EgressPrefix):
-			logged, err = withSlotLog(r)
-		case hasRetries(r):
-			logged, err = withAttemptLog(r)
-		default:
-			continue
-		}
-		if err == nil { // Envoy reports an invalid listener
-			o.listeners, o.logged[r.Version] = append(o.listeners, logged), logged
+// use replaces the marks, and redoes the load assignments that the old or the new ones may change.
+func (o *overlay) use(pass *rewrite.Pass, m *marks) {
+	before := *o
+	o.marks, o.unreachable = m, m.unreachable(pass.State)
+	if before.marks == nil || m == before.marks && maps.Equal(o.unreachable, before.unreachable) {
+		return
+	}
+	for r := range pass.State.All(xds.EndpointType) {
+		if before.mayChange(r) || o.mayChange(r) {
+			pass.Redo(xds.EndpointType, r.Name)
 		}
 	}
 }
 
-// marked returns the load assignments that the marks change.
-func (o *overlay) marked(state xds.State, m *marks) (out []xds.Resource) {
-	if len(m.suspects) == 0 && len(m.reconnects) == 0 {
-		o.assignments = nil
-		return nil
+func (o *overlay) mayChange(r xds.Resource) (may bool) {
+	for p := range o.marks.suspects {
+		may = may || p.mayBeIn(r)
 	}
-	before := o.assignments
-	if unreachable := m.unreachable(state); m != o.marks || !maps.Equal(unreachable, o.unreachable) {
-		o.marks, o.unreachable, before = m, unreachable, nil
+	for p := range o.marks.reconnects {
+		may = may || p.mayBeIn(r)
 	}
-	o.assignments = make(map[string]xds.Resource, len(before))
-	affected := slices.AppendSeq(slices.Collect(maps.Keys(m.suspects)), maps.Keys(m.reconnects))
-	clusters := slices.Collect(maps.Keys(o.unreachable))
-	for r := range state.All(xds.EndpointType) {
-		marked, known := before[r.Version]
-		if !known && (slices.ContainsFunc(affected, func(p peer) bool { return p.mayBeIn(r) }) ||
-			slices.ContainsFunc(clusters, func(c string) bool { return bytes.Contains(r.Body.GetValue(), []byte(xdsname.EgressPrefix+c)) })) {
-			marked = o.mark(r)
-		}
-		if o.assignments[r.Version] = marked; marked.Body != nil {
-			out = append(out, marked)
-		}
+	for cluster := range o.unreachable {
+		may = may || bytes.Contains(r.Body.GetValue(), []byte(xdsname.EgressPrefix+cluster))
 	}
-	return out
+	return may
 }
 
 func (m *marks) unreachable(state xds.State) map[string]verdict {
@@ -111,7 +86,10 @@ func (o *overlay) verdict(p peer) verdict {
 // mark degrades the suspects of one load assignment and removes the abandoned endpoints. Envoy keeps a degraded endpoint's
 // connections, and uses it only when no priority has a healthy one. A slot that must reconnect gets a new endpoint ID, so that
 // Envoy drains the old endpoint's connection.
-func (o *overlay) mark(r xds.Resource) xds.Resource {
+func (o *overlay) mark(_ *rewrite.Call, r xds.Resource) xds.Resource {
+	if !o.mayChange(r) {
+		return r
+	}
 	a := decodeAssignment(r)
 	// Consistent hashing does not fall back to degraded endpoints, so there must be another one, or another part.
 	alternative := strings.Contains(r.Name, xdsname.PartSeparator)
@@ -132,7 +110,7 @@ func (o *overlay) mark(r xds.Resource) xds.Resource {
 		}
 	}
 	if !changed {
-		return xds.Resource{}
+		return r
 	}
 	for _, group := range a.Endpoints { // empty groups stay, because retries remember priorities by number
 		group.LbEndpoints = slices.DeleteFunc(group.LbEndpoints, func(e *endpointv3.LbEndpoint) bool { return removed[e] })

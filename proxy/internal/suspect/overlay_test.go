@@ -10,6 +10,7 @@ import (
 
 	"isthmus.dev/isthmus/internal/xdsname"
 	"isthmus.dev/isthmus/proxy/internal/proxytest"
+	"isthmus.dev/isthmus/proxy/internal/rewrite"
 	"isthmus.dev/isthmus/xds"
 )
 
@@ -20,7 +21,8 @@ func assign(t *testing.T, state xds.State, name string, all ...string) xds.State
 		address := &corev3.Address{}
 		if cluster, id, isSlot := strings.Cut(e, "/"); isSlot {
 			address.Address = &corev3.Address_EnvoyInternalAddress{EnvoyInternalAddress: &corev3.EnvoyInternalAddress{
-				AddressNameSpecifier: &corev3.EnvoyInternalAddress_ServerListenerName{ServerListenerName: xdsname.EgressPrefix + cluster}, EndpointId: id,
+				AddressNameSpecifier: &corev3.EnvoyInternalAddress_ServerListenerName{ServerListenerName: xdsname.EgressPrefix + cluster},
+				EndpointId:           id,
 			}}
 		} else {
 			at := netip.MustParseAddrPort(e)
@@ -58,7 +60,8 @@ func TestOverlayMarksEndpoints(t *testing.T) {
 	suspect := func(t target) *marks { return &marks{suspects: map[peer]verdict{t.peer: suspected}} }
 	abandon := func(t target) *marks { return &marks{suspects: map[peer]verdict{t.peer: abandoned}} }
 	ofPod, ofGateway := suspect(pod), suspect(gateway)
-	var o overlay // shared, so that a stale cache shows
+	d := New(Config{})
+	driver := rewrite.New(d.Steps()...) // shared, so that a stale result shows
 	for _, c := range []struct {
 		why        string
 		state      xds.State
@@ -78,7 +81,8 @@ func TestOverlayMarksEndpoints(t *testing.T) {
 		{"a slot that reconnects", one, &marks{reconnects: map[peer]int{slot.peer: 2}}, "all", "10.0.0.1:80 10.0.0.1:81 10.0.0.11:80 west/s0~2 west/s1 west-2/s0"},
 		{"nothing", one, &marks{}, "all", "10.0.0.1:80 10.0.0.1:81 10.0.0.11:80 west/s0 west/s1 west-2/s0"},
 	} {
-		if got := shown(o.apply(c.state, c.marks), c.name); got != c.want {
+		d.marks.Store(c.marks)
+		if got := shown(driver.Apply(c.state), c.name); got != c.want {
 			t.Errorf("%s:\n got %s\nwant %s", c.why, got, c.want)
 		}
 	}

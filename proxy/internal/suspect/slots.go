@@ -51,7 +51,8 @@ func (t *slotTable) add(message *accesslogv3.StreamAccessLogsMessage) {
 // slotAt returns the slot that has an address in Envoy's configuration. Its copies in other priorities are the same slot.
 func slotAt(internal *corev3.EnvoyInternalAddress) peer {
 	id, _, _ := strings.Cut(internal.GetEndpointId(), reconnectMark)
-	return peer{cluster: strings.TrimPrefix(internal.GetServerListenerName(), xdsname.EgressPrefix), slot: strings.TrimRight(id, spill.CopyMark)}
+	cluster := strings.TrimPrefix(internal.GetServerListenerName(), xdsname.EgressPrefix)
+	return peer{cluster: cluster, slot: strings.TrimRight(id, spill.CopyMark)}
 }
 
 // isFailure reports whether an entry of [LogName] is for a connection that a gateway did not accept.

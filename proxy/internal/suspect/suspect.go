@@ -20,6 +20,7 @@ import (
 
 	"isthmus.dev/isthmus/internal/bell"
 	"isthmus.dev/isthmus/proxy/internal/beat"
+	"isthmus.dev/isthmus/proxy/internal/rewrite"
 	"isthmus.dev/isthmus/xds"
 )
 
@@ -43,7 +44,7 @@ type Detector struct {
 	changed bell.Bell
 	slots   slotTable
 	failed  chan failure
-	overlay overlay // owned by the caller of Apply
+	overlay overlay // owned by the Driver's goroutine
 }
 
 // New returns a Detector that suspects no peer.
@@ -53,13 +54,17 @@ func New(cfg Config) *Detector {
 	return d
 }
 
-// Apply returns the configuration that Envoy should get in place of state. Only one goroutine may call it.
-func (d *Detector) Apply(state xds.State) xds.State {
-	d.config.Store(&state)
-	return d.overlay.apply(state, d.marks.Load())
+// Steps implements xdsproxy.Rewrite.
+func (d *Detector) Steps() []rewrite.Step {
+	prepare := func(pass *rewrite.Pass) {
+		state := pass.State
+		d.config.Store(&state)
+		d.overlay.use(pass, d.marks.Load())
+	}
+	return []rewrite.Step{{Prepare: prepare, Each: rewrite.Funcs{xds.ListenerType: rewrite.Try(addLog), xds.EndpointType: d.overlay.mark}}}
 }
 
-// Watch signals when Apply would give another result, as bell.Bell.Watch does.
+// Watch signals when the steps would give another result, as bell.Bell.Watch does.
 func (d *Detector) Watch(ctx context.Context) <-chan struct{} { return d.changed.Watch(ctx) }
 
 // Suspects returns the number of endpoints and gateway addresses that are suspected.

@@ -13,6 +13,7 @@ import (
 	"google.golang.org/protobuf/types/known/wrapperspb"
 
 	"isthmus.dev/isthmus/internal/xdsname"
+	"isthmus.dev/isthmus/proxy/internal/rewrite"
 	"isthmus.dev/isthmus/xds"
 )
 
@@ -24,39 +25,18 @@ const (
 	slack = 16
 )
 
-// Limiter rewrites clusters. It is not safe for concurrent use.
-type Limiter struct {
-	descriptors uint64
-	version     string // of the clusters that limited was made from
-	limited     []xds.Resource
-	// byOriginal has the result of limit for each cluster, by the version of the original.
-	byOriginal map[string]xds.Resource
-}
+// Limiter rewrites clusters.
+type Limiter struct{ descriptors uint64 }
 
 // New returns a Limiter for an Envoy that has so many descriptors for upstream connections.
 func New(descriptors uint64) *Limiter { return &Limiter{descriptors: descriptors} }
 
-// Apply returns the configuration that Envoy should get in place of state.
-func (l *Limiter) Apply(state xds.State) xds.State {
-	if version := state.Version(xds.ClusterType); version != l.version {
-		before := l.byOriginal
-		l.version, l.limited, l.byOriginal = version, nil, make(map[string]xds.Resource, len(before))
-		for r := range state.All(xds.ClusterType) {
-			limited, known := before[r.Version]
-			if !known {
-				limited = l.limit(r)
-			}
-			l.byOriginal[r.Version] = limited
-			if limited.Version != r.Version {
-				l.limited = append(l.limited, limited)
-			}
-		}
-	}
-	return state.Apply(xds.ClusterType, l.limited, nil)
+// Steps implements xdsproxy.Rewrite.
+func (l *Limiter) Steps() []rewrite.Step {
+	return []rewrite.Step{{Each: rewrite.Funcs{xds.ClusterType: l.limit}}}
 }
 
-// limit returns an invalid cluster unchanged, for Envoy to reject.
-func (l *Limiter) limit(r xds.Resource) xds.Resource {
+func (l *Limiter) limit(_ *rewrite.Call, r xds.Resource) xds.Resource {
 	c, options := &clusterv3.Cluster{}, &httpv3.HttpProtocolOptions{}
 	if r.Composite || r.Body.UnmarshalTo(c) != nil || c.CircuitBreakers == nil {
 		return r

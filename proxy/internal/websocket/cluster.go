@@ -1,6 +1,7 @@
 package websocket
 
 import (
+	"bytes"
 	"cmp"
 	"math"
 	"slices"
@@ -32,10 +33,10 @@ const httpOptions = "envoy.extensions.upstreams.http.v3.HttpProtocolOptions"
 const dedicatedMark = "isthmus.dedicated_websockets"
 
 // twinCluster makes the twin of a cluster. The two share their statistics.
-func twinCluster(_ xds.State, r xds.Resource) (d derivation, err error) {
+func twinCluster(r xds.Resource) (twin xds.Resource, err error) {
 	c := &clusterv3.Cluster{}
 	if err := r.Body.UnmarshalTo(c); err != nil {
-		return d, err
+		return r, err
 	}
 	c.Name, c.AltStatName = twinPrefix+c.Name, cmp.Or(c.AltStatName, c.Name)
 	c.WaitForWarmOnInit = nil // the first handshake must wait until a DNS name is resolved
@@ -45,9 +46,9 @@ func twinCluster(_ xds.State, r xds.Resource) (d derivation, err error) {
 	if o := c.OutlierDetection; o != nil { // only the responses that a DestinationRule counts still eject
 		o.SplitExternalLocalOriginErrors, o.EnforcingConsecutiveLocalOriginFailure = true, wrapperspb.UInt32(0)
 	}
-	if config, aggregate := c.GetClusterType().GetTypedConfig(), (&aggregatev3.ClusterConfig{}); config.UnmarshalTo(aggregate) == nil {
-		d.parts = slices.Clone(aggregate.Clusters)
-		for i, part := range d.parts {
+	aggregate := &aggregatev3.ClusterConfig{}
+	if config := c.GetClusterType().GetTypedConfig(); config.UnmarshalTo(aggregate) == nil {
+		for i, part := range aggregate.Clusters {
 			aggregate.Clusters[i] = twinPrefix + part
 		}
 		err = repack(config, aggregate)
@@ -57,11 +58,20 @@ func twinCluster(_ xds.State, r xds.Resource) (d derivation, err error) {
 		liftPendingLimit(c)
 	}
 	if err != nil {
-		return d, err
+		return r, err
 	}
-	d.result, err = xds.New(c.Name, c)
-	d.result.Composite = d.parts != nil
-	return d, err
+	twin, err = xds.New(c.Name, c)
+	twin.Composite = len(aggregate.Clusters) > 0
+	return twin, err
+}
+
+// partsOf returns the clusters of an aggregate cluster.
+func partsOf(r xds.Resource) []string {
+	c, aggregate := &clusterv3.Cluster{}, &aggregatev3.ClusterConfig{}
+	if bytes.Contains(r.Body.GetValue(), []byte("aggregate")) && r.Body.UnmarshalTo(c) == nil {
+		_ = c.GetClusterType().GetTypedConfig().UnmarshalTo(aggregate) // any other has no parts
+	}
+	return aggregate.Clusters
 }
 
 // liftPendingLimit lets any number of handshakes wait for a shared connection, unless connections are limited. Other requests
@@ -133,12 +143,11 @@ func connectionPerRequest(c *clusterv3.Cluster) error {
 }
 
 // twinAssignment copies a load assignment. Every part of the agent pairs a cluster with its endpoints by name.
-func twinAssignment(_ xds.State, r xds.Resource) (d derivation, err error) {
+func twinAssignment(r xds.Resource) (xds.Resource, error) {
 	a := &endpointv3.ClusterLoadAssignment{}
 	if err := r.Body.UnmarshalTo(a); err != nil {
-		return d, err
+		return r, err
 	}
 	a.ClusterName = twinPrefix + r.Name
-	d.result, err = xds.New(a.ClusterName, a)
-	return d, err
+	return xds.New(a.ClusterName, a)
 }

@@ -14,6 +14,7 @@ import (
 	"google.golang.org/protobuf/types/known/durationpb"
 
 	"isthmus.dev/isthmus/mesh"
+	"isthmus.dev/isthmus/proxy/internal/rewrite"
 	"isthmus.dev/isthmus/xds"
 )
 
@@ -40,23 +41,22 @@ var (
 
 // withLoader adds the loader to a listener's connection managers. It does not depend on their routes, whose changes would
 // otherwise close connections.
-func withLoader(_ xds.State, r xds.Resource) (d derivation, err error) {
+func withLoader(_ *rewrite.Call, r xds.Resource) (xds.Resource, error) {
 	if r.Name == mesh.InboundListener || !bytes.Contains(r.Body.GetValue(), managerType) {
-		return d, nil
+		return r, nil
 	}
 	l := &listenerv3.Listener{}
 	if err := r.Body.UnmarshalTo(l); err != nil {
-		return d, err
+		return r, err
 	}
 	for _, chain := range append(slices.Clip(l.FilterChains), l.DefaultFilterChain) {
 		for _, f := range chain.GetFilters() {
 			if err := addLoader(f.GetTypedConfig()); err != nil {
-				return d, err
+				return r, err
 			}
 		}
 	}
-	d.result, err = xds.New(r.Name, l)
-	return d, err
+	return xds.New(r.Name, l)
 }
 
 // addLoader changes a network filter if it is a connection manager with RDS.

@@ -13,6 +13,7 @@ import (
 	"google.golang.org/protobuf/types/known/anypb"
 
 	"isthmus.dev/isthmus/internal/xdsname"
+	"isthmus.dev/isthmus/proxy/internal/rewrite"
 	"isthmus.dev/isthmus/xds"
 )
 
@@ -38,29 +39,27 @@ func headerIs(name, value string) *predicate {
 }
 
 // withHandshakeRoutes gives each virtual host a copy of its routes for GET, which handshakes use and which leads to the twins.
-func withHandshakeRoutes(state xds.State, r xds.Resource) (d derivation, err error) {
+func withHandshakeRoutes(call *rewrite.Call, r xds.Resource) (xds.Resource, error) {
 	if !bytes.Contains(r.Body.GetValue(), []byte(xdsname.OutboundPrefix)) {
-		return d, nil
+		return r, nil
 	}
 	config := &routev3.RouteConfiguration{}
 	if err := r.Body.UnmarshalTo(config); err != nil {
-		return d, err
+		return r, err
 	}
-	d.exists = map[string]bool{}
 	for _, host := range config.VirtualHosts {
 		routes, err := routesForGET(host)
 		if err != nil {
-			return d, err
+			return r, err
 		}
-		if !d.leadToTwins(state, routes) {
+		if !leadToTwins(call, routes) {
 			continue
 		}
 		if err := addHandshakeRoutes(host, routes); err != nil {
-			return d, err
+			return r, err
 		}
 	}
-	d.result, err = xds.New(r.Name, config)
-	return d, err
+	return xds.New(r.Name, config)
 }
 
 // routesForGET returns a copy. A virtual host has either one list of routes, or a matcher whose first branch takes the safe methods.
@@ -75,14 +74,9 @@ func routesForGET(host *routev3.VirtualHost) (*routev3.RouteList, error) {
 
 // leadToTwins changes routes, and reports whether any of them names a twin now. A cluster that does not exist keeps its name,
 // so that its share of the handshakes fails without waiting for a twin.
-func (d *derivation) leadToTwins(state xds.State, routes *routev3.RouteList) (changed bool) {
+func leadToTwins(call *rewrite.Call, routes *routev3.RouteList) (changed bool) {
 	lead := func(name *string, filters *map[string]*anypb.Any) {
-		if !strings.HasPrefix(*name, xdsname.OutboundPrefix) {
-			return
-		}
-		_, exists := state.Get(xds.ClusterType, *name)
-		d.exists[*name] = exists
-		if exists {
+		if strings.HasPrefix(*name, xdsname.OutboundPrefix) && call.Has(xds.ClusterType, *name) {
 			*name, changed = twinPrefix+*name, true
 			configureLoader(filters, loaderActive)
 		}

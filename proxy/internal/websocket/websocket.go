@@ -21,6 +21,7 @@ import (
 	"google.golang.org/protobuf/types/known/anypb"
 
 	"isthmus.dev/isthmus/internal/bell"
+	"isthmus.dev/isthmus/proxy/internal/rewrite"
 	"isthmus.dev/isthmus/xds"
 )
 
@@ -35,8 +36,9 @@ type Twins struct {
 	// requested are the names of the originals. Envoy requests a twin only once, even if it is removed and needed again.
 	requested map[string]bool
 
-	// Owned by the caller of Apply.
-	listeners, routes, clusters, assignments cache
+	// twinned are the requested clusters and their parts, as of so many requested ones. The Driver's goroutine owns both.
+	twinned map[string]bool
+	asOf    int
 }
 
 // Observe notes the twins that a request of Envoy subscribes to. Any goroutine may call it.
@@ -57,83 +59,46 @@ func (t *Twins) Observe(request xds.Request) {
 	}
 }
 
-// Watch signals when Apply would give another result, as bell.Bell.Watch does.
+// Watch signals when the steps would give another result, as bell.Bell.Watch does.
 func (t *Twins) Watch(ctx context.Context) <-chan struct{} { return t.changed.Watch(ctx) }
 
-// Apply returns the configuration that Envoy should get in place of state. Only one goroutine may call it.
-func (t *Twins) Apply(state xds.State) xds.State {
-	for r := range state.All(xds.ListenerType) {
-		t.listeners.keep(state, r, withLoader)
-	}
-	for r := range state.All(xds.RouteType) {
-		t.routes.keep(state, r, withHandshakeRoutes)
-	}
+// Steps implements xdsproxy.Rewrite.
+func (t *Twins) Steps() []rewrite.Step {
+	return []rewrite.Step{{Prepare: t.choose, Each: rewrite.Funcs{
+		xds.ListenerType: rewrite.Try(withLoader), xds.RouteType: rewrite.Try(withHandshakeRoutes),
+		xds.ClusterType: t.adding(twinCluster), xds.EndpointType: t.adding(twinAssignment),
+	}}}
+}
+
+// choose updates t.twinned.
+func (t *Twins) choose(pass *rewrite.Pass) {
 	t.mu.Lock()
-	names := slices.Collect(maps.Keys(t.requested))
-	t.mu.Unlock()
-	for i := 0; i < len(names); i++ {
-		if r, ok := state.Get(xds.ClusterType, names[i]); ok && t.clusters.next[r.Name] == nil {
-			names = append(names, t.clusters.keep(state, r, twinCluster).parts...)
-			if r, ok := state.Get(xds.EndpointType, r.Name); ok {
-				t.assignments.keep(state, r, twinAssignment)
+	defer t.mu.Unlock()
+	before := t.twinned
+	if t.asOf == len(t.requested) && !slices.ContainsFunc(pass.Changed[xds.ClusterType], func(name string) bool { return before[name] }) {
+		return
+	}
+	t.twinned, t.asOf = map[string]bool{}, len(t.requested)
+	for names := slices.Collect(maps.Keys(t.requested)); len(names) > 0; names = names[1:] {
+		if !t.twinned[names[0]] {
+			r, _ := pass.State.Get(xds.ClusterType, names[0])
+			t.twinned[names[0]] = true
+			names = append(names, partsOf(r)...)
+		}
+	}
+	pass.RedoToggled(xds.ClusterType, before, t.twinned)
+	pass.RedoToggled(xds.EndpointType, before, t.twinned)
+}
+
+func (t *Twins) adding(twinOf func(xds.Resource) (xds.Resource, error)) rewrite.Func {
+	return func(call *rewrite.Call, r xds.Resource) xds.Resource {
+		if t.twinned[r.Name] && call.Has(xds.ClusterType, r.Name) {
+			if twin, err := twinOf(r); err == nil {
+				call.Add(twin)
 			}
 		}
+		return r
 	}
-	return state.Apply(xds.ListenerType, t.listeners.turn(), nil).Apply(xds.RouteType, t.routes.turn(), nil).
-		Apply(xds.ClusterType, t.clusters.turn(), nil).Apply(xds.EndpointType, t.assignments.turn(), nil)
-}
-
-// derivation is what is made of one version of a resource.
-type derivation struct {
-	from string // the version
-	// result has no Body if the resource needs no change.
-	result xds.Resource
-	// exists has the clusters on whose existence the result depends.
-	exists map[string]bool
-	// parts are the clusters of an aggregate cluster.
-	parts []string
-}
-
-// cache holds the derivations of the previous call of Apply, and of the current one, by the name of their source.
-type cache struct{ last, next map[string]*derivation }
-
-// keep adds the derivation of a resource to the current ones. It calls derive only if the previous one is out of date.
-// A resource for which derive fails stays as it is, and Envoy reports what is wrong with it.
-func (c *cache) keep(state xds.State, r xds.Resource, derive func(xds.State, xds.Resource) (derivation, error)) *derivation {
-	d := c.last[r.Name]
-	if d == nil || d.from != r.Version || !d.holdsIn(state) {
-		fresh, err := derive(state, r)
-		if err != nil {
-			fresh = derivation{}
-		}
-		fresh.from = r.Version
-		d = &fresh
-	}
-	if c.next == nil {
-		c.next = make(map[string]*derivation, len(c.last))
-	}
-	c.next[r.Name] = d
-	return d
-}
-
-func (d *derivation) holdsIn(state xds.State) bool {
-	for name, existed := range d.exists {
-		if _, exists := state.Get(xds.ClusterType, name); exists != existed {
-			return false
-		}
-	}
-	return true
-}
-
-// turn returns the current results, and makes them the previous ones.
-func (c *cache) turn() (results []xds.Resource) {
-	for _, d := range c.next {
-		if d.result.Body != nil {
-			results = append(results, d.result)
-		}
-	}
-	c.last, c.next = c.next, nil
-	return results
 }
 
 // repack is deterministic, because Envoy drains a filter chain whose bytes change.

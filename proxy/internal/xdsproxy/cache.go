@@ -17,7 +17,7 @@ import (
 )
 
 // cacheFile is the last good configuration: a line with the format, the SHA-256 of the rest, and the rest: one
-// DeltaDiscoveryResponse with every resource of every type.
+// DeltaDiscoveryResponse with every resource of every type. Agents of every release read it. journal.go adds later changes.
 const cacheFile = "xds.cache"
 
 // cacheMagic starts the file. Another format gets another number; a file with one this program does not know is
@@ -97,34 +97,40 @@ func ReadCache(dir string) (state xds.State, ok bool, err error) {
 	if err != nil {
 		return xds.State{}, false, fmt.Errorf("last good configuration %s: %w", path, err)
 	}
-	return state, true, nil
+	return replayJournal(dir, state, checksumOf(data)), true, nil
 }
 
 // WriteCache replaces the cache in dir: after a crash it is the old one or the new one, whole.
-func WriteCache(dir string, state xds.State) (err error) {
-	data, err := encodeCache(state)
+func WriteCache(dir string, state xds.State) error { return (&cacheWriter{dir: dir}).write(state) }
+
+// checksumOf returns the checksum in a valid cache file.
+func checksumOf(data []byte) checksum { return checksum(data[len(cacheMagic):]) }
+
+// replaceCache writes the cache file.
+func replaceCache(dir string, data []byte) error {
+	path := filepath.Join(dir, cacheFile)
+	err := writeSynced(path+".new", os.O_TRUNC, data)
+	if err == nil {
+		err = os.Rename(path+".new", path)
+	}
+	if err != nil {
+		os.Remove(path + ".new")
+		return fmt.Errorf("write the last good configuration: %w", err)
+	}
+	if d, err := os.Open(dir); err == nil { // the rename must reach the disk before the journal's removal does
+		_ = d.Sync() // not every file system can
+		_ = d.Close()
+	}
+	return nil
+}
+
+func writeSynced(path string, flag int, data []byte) error {
+	f, err := os.OpenFile(path, os.O_CREATE|os.O_WRONLY|flag, 0o600)
 	if err != nil {
 		return err
 	}
-	path := filepath.Join(dir, cacheFile)
-	f, err := os.OpenFile(path+".new", os.O_CREATE|os.O_WRONLY|os.O_TRUNC, 0o600)
-	if err != nil {
-		return fmt.Errorf("write the last good configuration: %w", err)
-	}
-	defer func() {
-		if err != nil {
-			os.Remove(f.Name())
-			err = fmt.Errorf("write the last good configuration: %w", err)
-		}
-	}()
 	if _, err = f.Write(data); err == nil {
 		err = f.Sync()
 	}
-	if closeErr := f.Close(); err == nil {
-		err = closeErr
-	}
-	if err == nil {
-		err = os.Rename(f.Name(), path)
-	}
-	return err
+	return errors.Join(err, f.Close())
 }

@@ -18,6 +18,7 @@ import (
 	"google.golang.org/protobuf/types/known/durationpb"
 
 	"isthmus.dev/isthmus/internal/certfile"
+	"isthmus.dev/isthmus/proxy/internal/rewrite"
 	"isthmus.dev/isthmus/xds"
 )
 
@@ -35,9 +36,10 @@ type fileSecrets struct {
 	log      *slog.Logger
 	kube     kubeSecrets
 
-	scanned  xds.State              // the configuration that clusters reflects
-	clusters map[string]fileCluster // those that use files, by name
-	secrets  map[string]fileSecret  // those that clusters use, by name
+	scanned  xds.State             // the configuration that clusters reflects
+	clusters map[string][]string   // the secrets of those that use files, by name
+	secrets  map[string]fileSecret // those that clusters use, by name
+	reloaded bool                  // a secret has changed since the last publication
 }
 
 // fileCluster is a cluster that uses certificate files.
@@ -53,29 +55,40 @@ type fileSecret struct {
 }
 
 func newFileSecrets(log *slog.Logger) *fileSecrets {
-	return &fileSecrets{root: "/", interval: filePollInterval, log: log, clusters: map[string]fileCluster{}}
+	return &fileSecrets{root: "/", interval: filePollInterval, log: log, clusters: map[string][]string{}}
 }
 
-// apply returns state with the secrets from files, and with the right variant of each cluster that uses them.
-func (f *fileSecrets) apply(state xds.State) xds.State {
-	f.scan(state)
-	if len(f.clusters) == 0 {
-		return state
-	}
-	var clusters, secrets []xds.Resource
-	for _, c := range f.clusters {
-		if slices.ContainsFunc(c.secrets, func(name string) bool { return f.secrets[name].failure != "" }) {
-			clusters = append(clusters, c.closed)
-		} else {
-			clusters = append(clusters, c.open)
+// Steps add the secrets from files, and choose the variant of each cluster that uses them.
+func (f *fileSecrets) Steps() []rewrite.Step {
+	prepare := func(pass *rewrite.Pass) {
+		if f.reloaded {
+			pass.Redo(xds.ClusterType, slices.Collect(maps.Keys(f.clusters))...)
 		}
+		f.reloaded = false
 	}
+	return []rewrite.Step{{Source: f.withSecrets, Prepare: prepare, Each: rewrite.Funcs{xds.ClusterType: rewrite.Try(f.variant)}}}
+}
+
+func (f *fileSecrets) variant(_ *rewrite.Call, r xds.Resource) (xds.Resource, error) {
+	if f.clusters[r.Name] == nil {
+		return r, nil
+	}
+	c, err := newFileCluster(r)
+	if slices.ContainsFunc(c.secrets, func(name string) bool { return f.secrets[name].failure != "" }) {
+		return c.closed, err
+	}
+	return c.open, err
+}
+
+func (f *fileSecrets) withSecrets(state xds.State) xds.State {
+	f.scan(state)
+	var secrets []xds.Resource
 	for _, s := range f.secrets {
 		if s.resource.Version != "" {
 			secrets = append(secrets, s.resource)
 		}
 	}
-	return state.Apply(xds.ClusterType, clusters, nil).Apply(xds.SecretType, secrets, nil)
+	return state.Apply(xds.SecretType, secrets, nil)
 }
 
 // scan inspects the clusters that changed since the last call, and reads the files that were not in use before.
@@ -94,12 +107,12 @@ func (f *fileSecrets) scan(state xds.State) {
 		if c, err := newFileCluster(r); err != nil {
 			f.log.Warn("cannot find the certificate files of a cluster", "resource", name, "err", err)
 		} else if len(c.secrets) > 0 {
-			f.clusters[name] = c
+			f.clusters[name] = c.secrets
 		}
 	}
 	used := map[string]fileSecret{}
-	for _, c := range f.clusters {
-		for _, name := range c.secrets {
+	for _, secrets := range f.clusters {
+		for _, name := range secrets {
 			if s, known := f.secrets[name]; known {
 				used[name] = s
 			} else if _, read := used[name]; !read {
@@ -117,6 +130,7 @@ func (f *fileSecrets) reload() (changed bool) {
 		f.secrets[name] = f.read(name)
 		changed = changed || f.secrets[name].resource.Version != before.resource.Version || f.secrets[name].failure != before.failure
 	}
+	f.reloaded = f.reloaded || changed
 	return changed
 }
 
@@ -129,7 +143,7 @@ func (f *fileSecrets) read(name string) fileSecret {
 	}
 	if err != nil {
 		if err.Error() != before.failure {
-			users := slices.DeleteFunc(slices.Sorted(maps.Keys(f.clusters)), func(c string) bool { return !slices.Contains(f.clusters[c].secrets, name) })
+			users := slices.DeleteFunc(slices.Sorted(maps.Keys(f.clusters)), func(c string) bool { return !slices.Contains(f.clusters[c], name) })
 			f.log.Warn("cannot use a certificate file or Secret of a DestinationRule; connections to its host fail", "resources", users, "err", err)
 		}
 		return fileSecret{failure: err.Error()}

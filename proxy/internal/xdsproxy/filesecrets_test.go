@@ -39,6 +39,7 @@ import (
 	"isthmus.dev/isthmus/mesh"
 	"isthmus.dev/isthmus/proxy/bootstrap"
 	"isthmus.dev/isthmus/proxy/internal/proxytest"
+	"isthmus.dev/isthmus/proxy/internal/rewrite"
 	"isthmus.dev/isthmus/rule"
 	"isthmus.dev/isthmus/xds"
 	"isthmus.dev/isthmus/xds/stream"
@@ -250,13 +251,14 @@ func TestMissingFileIsLoggedOnceAndNotAwaited(t *testing.T) {
 	files := newFileSecrets(slog.New(slog.NewTextHandler(&logged, nil)))
 	files.root = t.TempDir()
 	state := translated(t, map[string]string{"a": "proxyProtocol: {}, tls: {mode: SIMPLE, caCertificates: /etc/certs/ca.crt}"}, netip.MustParseAddrPort("127.0.0.1:1"), files.root)
-	if c, ok := files.apply(state).Get(xds.ClusterType, "outbound|80||a.example.com"); !ok || bytes.Contains(c.Body.Value, []byte(certfile.Prefix)) {
+	driver := rewrite.New(files.Steps()...)
+	if c, ok := driver.Apply(state).Get(xds.ClusterType, "outbound|80||a.example.com"); !ok || bytes.Contains(c.Body.Value, []byte(certfile.Prefix)) {
 		t.Errorf("the cluster is missing or refers to the secret: %v", c.Body)
 	}
 	if files.reload() || strings.Count(logged.String(), "read /etc/certs/ca.crt") != 1 || !strings.Contains(logged.String(), "a.example.com") {
 		t.Errorf("want no change, and one line with the file and the host; got:\n%s", &logged)
 	}
-	if files.apply(xds.State{}); len(files.secrets) > 0 {
+	if driver.Apply(xds.State{}); len(files.secrets) > 0 {
 		t.Errorf("files are still polled after their cluster was removed: %v", files.secrets)
 	}
 }

@@ -9,11 +9,12 @@ import (
 
 	"isthmus.dev/isthmus/internal/xdsname"
 	"isthmus.dev/isthmus/mesh"
+	"isthmus.dev/isthmus/proxy/internal/rewrite"
 	"isthmus.dev/isthmus/xds"
 )
 
 func TestGatewayKeepsTheListenerOfEachPortWhileOthersChange(t *testing.T) {
-	p, versions := &publisher{cfg: Config{Kind: mesh.EastWest}}, map[uint32]string{}
+	driver, versions := rewrite.New(splitGateway(mesh.EastWest)...), map[uint32]string{}
 	for _, ports := range [][]uint32{{15443}, {443, 15443}, {443, 15443, 16443}, {443}, {443, 15443}} {
 		l := &listenerv3.Listener{Name: xdsname.GatewayListener}
 		for _, port := range ports {
@@ -27,7 +28,7 @@ func TestGatewayKeepsTheListenerOfEachPortWhileOthersChange(t *testing.T) {
 			t.Fatal(err)
 		}
 		var open []uint32
-		for r := range p.splitGateway(xds.State{}.Apply(xds.ListenerType, []xds.Resource{whole}, nil)).All(xds.ListenerType) {
+		for r := range driver.Apply(xds.State{}.Apply(xds.ListenerType, []xds.Resource{whole}, nil)).All(xds.ListenerType) {
 			if err := r.Body.UnmarshalTo(l); err != nil {
 				t.Fatal(err)
 			}

@@ -9,11 +9,12 @@ import (
 	"google.golang.org/protobuf/types/known/wrapperspb"
 
 	"isthmus.dev/isthmus/mesh"
+	"isthmus.dev/isthmus/proxy/internal/rewrite"
 	"isthmus.dev/isthmus/xds"
 )
 
 func TestOpenListenerKeepsItsKeepalive(t *testing.T) {
-	p := &publisher{cfg: Config{Kind: mesh.Ingress, Log: slog.New(slog.DiscardHandler)}}
+	driver := rewrite.New(holdKeepalive(mesh.Ingress, slog.New(slog.DiscardHandler))...)
 	// publish returns the keepalive time that Envoy gets. The listener's other fields must follow the control plane's.
 	publish := func(seconds uint32) uint32 {
 		t.Helper()
@@ -25,7 +26,7 @@ func TestOpenListenerKeepsItsKeepalive(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		r, _ = p.holdKeepalive(xds.State{}.Apply(xds.ListenerType, []xds.Resource{r}, nil)).Get(xds.ListenerType, l.Name)
+		r, _ = driver.Apply(xds.State{}.Apply(xds.ListenerType, []xds.Resource{r}, nil)).Get(xds.ListenerType, l.Name)
 		if err := r.Body.UnmarshalTo(l); err != nil || l.GetPerConnectionBufferLimitBytes().GetValue() != seconds {
 			t.Fatalf("the listener is %v: %v", l, err)
 		}
@@ -34,7 +35,7 @@ func TestOpenListenerKeepsItsKeepalive(t *testing.T) {
 	if got := [3]uint32{publish(0), publish(60), publish(60)}; got != [3]uint32{} {
 		t.Errorf("a listener that was opened without keepalive gets %v", got)
 	}
-	p.holdKeepalive(xds.State{})
+	driver.Apply(xds.State{})
 	if got := [3]uint32{publish(60), publish(30), publish(0)}; got != [3]uint32{60, 60, 60} {
 		t.Errorf("a listener that was opened again with 60 s gets %v", got)
 	}

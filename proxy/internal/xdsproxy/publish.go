@@ -14,8 +14,8 @@ import (
 	"isthmus.dev/isthmus/internal/bell"
 	"isthmus.dev/isthmus/internal/xdsname"
 	"isthmus.dev/isthmus/proxy/internal/identity"
-	"isthmus.dev/isthmus/proxy/internal/jointags"
 	"isthmus.dev/isthmus/proxy/internal/priority"
+	"isthmus.dev/isthmus/proxy/internal/rewrite"
 	"isthmus.dev/isthmus/proxy/internal/websocket"
 	proxyid "isthmus.dev/isthmus/trust/identity"
 	"isthmus.dev/isthmus/xds"
@@ -25,8 +25,8 @@ import (
 // while endpoints come and go.
 const writeDelay = 200 * time.Millisecond
 
-// writeRest is the least time between two writes: each is of the whole configuration, however small the change. What came
-// in this time a proxy forgets that is killed together with its control plane.
+// writeRest is the least time between two writes, each of which waits for the disk. A proxy that is killed together with its
+// control plane forgets what came in this time.
 const writeRest = time.Second
 
 // publication is one State for Envoy. Sequence grows by one with each.
@@ -47,14 +47,9 @@ type publisher struct {
 	save      chan xds.State // of capacity 1: the latest good state
 	twins     websocket.Twins
 
-	// gatewayPort is the port that keeps its listener's name in splitGateway, which owns the field.
-	gatewayPort uint32
-
 	// Owned by the Proxy's goroutine.
 	files   *fileSecrets
-	ports   *relocator
-	sockets keepalives
-	tags    jointags.Joiner
+	driver  *rewrite.Driver
 	padder  *priority.Padder
 	unpad   <-chan time.Time // fires when the padder needs another publication; nil: it does not
 	dirty   time.Duration    // how long the disk has been behind; 0: it is not
@@ -83,8 +78,8 @@ func (p *publisher) publish(state xds.State) {
 		}
 		p.own.of, p.own.secret = own, secret
 	}
-	state = state.With(xds.NameTableType, nil).With(xds.BundleType, nil).With(xds.TelemetryType, nil).Apply(xds.SecretType, append([]xds.Resource{p.own.secret}, p.system...), nil)
-	state = p.rewrite(state)
+	state = state.Apply(xds.SecretType, append([]xds.Resource{p.own.secret}, p.system...), nil)
+	state = p.pad(p.driver.Apply(state))
 	next := &publication{sequence: 1, at: time.Now(), state: state, secretIDs: secretIDs{anchors: p.hashAnchors(state), serial: proxyid.Serial(own.Chain[0])}}
 	if before := p.published.Load(); before != nil {
 		next.sequence = before.sequence + 1
@@ -142,26 +137,37 @@ func (p *publisher) persistSoon(passed time.Duration, state xds.State, judged bo
 	p.dirty = 0
 }
 
-// persist writes states to disk until ctx ends, and then the one that waits.
+// persist writes states to disk until ctx ends, and then the one that waits. It leaves no journal.
 func (p *publisher) persist(ctx context.Context) error {
-	write := func(state xds.State) {
-		if err := WriteCache(p.cfg.StateDir, state); err != nil {
+	cache := cacheWriter{dir: p.cfg.StateDir}
+	check := func(err error) {
+		if err != nil {
 			p.cfg.Log.Warn("cannot cache the configuration; if the proxy restarts while the control plane is unreachable, it loads an older configuration", "err", err)
 		}
 	}
+	var aged <-chan time.Time // nil while the cache file is current
 	for ctx.Err() == nil {
 		select {
 		case state := <-p.save:
-			write(state)
+			check(cache.write(state))
+		case <-aged:
+			aged = nil
+			check(cache.compact())
 		case <-ctx.Done():
+		}
+		if !cache.behind {
+			aged = nil
+		} else if aged == nil {
+			aged = time.After(maxJournalAge)
 		}
 		backoff.Sleep(ctx, writeRest)
 	}
 	select {
 	case state := <-p.save:
-		write(state)
+		check(cache.write(state))
 	default:
 	}
+	check(cache.compact())
 	return ctx.Err()
 }
 

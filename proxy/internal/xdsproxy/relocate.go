@@ -11,6 +11,7 @@ import (
 
 	"isthmus.dev/isthmus/internal/xdsname"
 	"isthmus.dev/isthmus/mesh"
+	"isthmus.dev/isthmus/proxy/internal/rewrite"
 	"isthmus.dev/isthmus/xds"
 )
 
@@ -24,8 +25,6 @@ type relocator struct {
 	offset uint16
 	// from and to are the encoded address of the agent's resolver, before and after.
 	from, to []byte
-	last     xds.State
-	moved    map[string]map[string]xds.Resource // the resources of last that change, by type and name
 }
 
 func newRelocator(offset uint16) *relocator {
@@ -36,40 +35,18 @@ func newRelocator(offset uint16) *relocator {
 		})
 		return raw
 	}
-	return &relocator{
-		offset: offset, from: encode(resolver.Port()), to: encode(resolver.Port() + offset),
-		moved: map[string]map[string]xds.Resource{xds.ListenerType: {}, xds.ClusterType: {}},
-	}
+	return &relocator{offset: offset, from: encode(resolver.Port()), to: encode(resolver.Port() + offset)}
 }
 
-// apply returns state with the ports moved. It inspects only the resources that changed since the last call.
-func (l *relocator) apply(state xds.State) xds.State {
+// Steps implements Rewrite.
+func (l *relocator) Steps() []rewrite.Step {
 	if l.offset == 0 {
-		return state
+		return nil
 	}
-	out := state
-	for typeURL, moved := range l.moved {
-		changed, removed := xds.Diff(l.last, state, typeURL)
-		for _, name := range append(removed, changed...) {
-			delete(moved, name)
-			if r, ok := state.Get(typeURL, name); ok {
-				if next := l.move(typeURL, r); next.Version != r.Version {
-					moved[name] = next
-				}
-			}
-		}
-		put := make([]xds.Resource, 0, len(moved))
-		for _, r := range moved {
-			put = append(put, r)
-		}
-		out = out.Apply(typeURL, put, nil)
-	}
-	l.last = state
-	return out
+	return []rewrite.Step{{Each: rewrite.Funcs{xds.ListenerType: l.move, xds.ClusterType: l.move}}}
 }
 
-// move relocates one resource. It returns an invalid one unchanged, for Envoy to reject.
-func (l *relocator) move(typeURL string, r xds.Resource) xds.Resource {
+func (l *relocator) move(_ *rewrite.Call, r xds.Resource) xds.Resource {
 	// The resolver is nested in extensions whose types this binary does not link, so it is replaced in the encoded form.
 	if value := r.Body.GetValue(); bytes.Contains(value, []byte(resolverType)) {
 		composite := r.Composite
@@ -77,7 +54,7 @@ func (l *relocator) move(typeURL string, r xds.Resource) xds.Resource {
 		r.Composite = composite
 	}
 	var listener listenerv3.Listener
-	if typeURL != xds.ListenerType || r.Name != xdsname.OutboundListener && r.Name != mesh.InboundListener || r.Body.UnmarshalTo(&listener) != nil {
+	if r.Name != xdsname.OutboundListener && r.Name != mesh.InboundListener || r.Body.UnmarshalTo(&listener) != nil {
 		return r
 	}
 	socket := listener.GetAddress().GetSocketAddress()

@@ -12,6 +12,7 @@ import (
 	"google.golang.org/protobuf/types/known/anypb"
 
 	"isthmus.dev/isthmus/proxy/internal/proxytest"
+	"isthmus.dev/isthmus/proxy/internal/rewrite"
 	"isthmus.dev/isthmus/xds"
 )
 
@@ -36,7 +37,7 @@ func TestRelocatorMovesOnlyTheProxysOwnPorts(t *testing.T) {
 		resolver := &caresv3.CaresDnsResolverConfig{Resolvers: []*corev3.Address{address(corev3.SocketAddress_UDP, "127.0.0.1", port)}}
 		return &clusterv3.Cluster{TypedDnsResolverConfig: &corev3.TypedExtensionConfig{TypedConfig: proxytest.Must(anypb.New(resolver))(t)}}
 	}
-	l, state := newRelocator(MaxPortOffset), xds.State{}
+	l, state := rewrite.New(newRelocator(MaxPortOffset).Steps()...), xds.State{}
 	for _, c := range []struct {
 		typeURL, name string
 		in, want      proto.Message
@@ -50,13 +51,13 @@ func TestRelocatorMovesOnlyTheProxysOwnPorts(t *testing.T) {
 	} {
 		state = state.Apply(c.typeURL, []xds.Resource{proxytest.Must(xds.New(c.name, c.in))(t)}, nil)
 		for range 2 { // the second time, nothing has changed
-			r, _ := l.apply(state).Get(c.typeURL, c.name)
+			r, _ := l.Apply(state).Get(c.typeURL, c.name)
 			if got := proxytest.Must(r.Body.UnmarshalNew())(t); !proto.Equal(got, c.want) {
 				t.Errorf("%s: got %v, want %v", c.name, got, c.want)
 			}
 		}
 	}
-	if _, ok := l.apply(state.Apply(xds.ListenerType, nil, []string{"inbound"})).Get(xds.ListenerType, "inbound"); ok {
+	if _, ok := l.Apply(state.Apply(xds.ListenerType, nil, []string{"inbound"})).Get(xds.ListenerType, "inbound"); ok {
 		t.Error("a removed listener is still served")
 	}
 }

@@ -6,13 +6,15 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
+	"isthmus.dev/isthmus/proxy/internal/jointags"
+	"isthmus.dev/isthmus/proxy/internal/rewrite"
 	"isthmus.dev/isthmus/xds"
 )
 
 // Rewrite changes the configuration on its way to Envoy.
 type Rewrite interface {
-	// Apply returns what Envoy gets in place of a state. Only the Proxy's goroutine calls it.
-	Apply(xds.State) xds.State
+	// Steps is called once. Only the Proxy's goroutine runs them.
+	Steps() []rewrite.Step
 }
 
 // Overlay is a Rewrite whose result can change while the control plane sends nothing.
@@ -22,57 +24,70 @@ type Overlay interface {
 	Watch(context.Context) <-chan struct{}
 }
 
-type rewriteFunc func(xds.State) xds.State
+type steps []rewrite.Step
 
-func (f rewriteFunc) Apply(state xds.State) xds.State { return f(state) }
+func (s steps) Steps() []rewrite.Step { return s }
+
+type namedRewrite struct {
+	name string
+	Rewrite
+}
 
 // rewrites lists every change that the agent makes to the control plane's resources, in order. An entry is nil if this kind
 // of proxy lacks it. docs/design/workarounds.md explains those that exist because of Envoy.
-func (p *publisher) rewrites() []Rewrite {
-	return []Rewrite{
+func (p *publisher) rewrites() []namedRewrite {
+	return []namedRewrite{
 		// Adds the certificate files that DestinationRules name.
-		rewriteFunc(p.files.apply),
+		{"files", p.files},
 		// Moves the proxy's own ports. It precedes every rewrite that copies a listener or a cluster.
-		rewriteFunc(p.ports.apply),
+		{"ports", newRelocator(p.cfg.PortOffset)},
 		// Gives each port of an east-west gateway its own listener.
-		rewriteFunc(p.splitGateway),
+		{"gatewayports", splitGateway(p.cfg.Kind)},
 		// Opens a gateway's ports over IPv6, and removes gateway addresses without a route, so that Suspects does not probe them.
-		p.cfg.Families,
+		{"dualstack", p.cfg.Families},
 		// Leads a hub's parked connections to the agent.
-		p.cfg.Tunnels,
+		{"parking", p.cfg.Tunnels},
 		// Keeps the socket options of a gateway's open listeners.
-		rewriteFunc(p.holdKeepalive),
+		{"keepalive", holdKeepalive(p.cfg.Kind, p.cfg.Log)},
 		// Marks the endpoints of silent peers.
-		p.cfg.Suspects,
+		{"suspect", p.cfg.Suspects},
 		// Leads TCP to other clusters over loopback. It copies the listeners with the access log that Suspects adds.
-		p.cfg.Loopback,
+		{"loopback", p.cfg.Loopback},
 		// Closes the inbound ports of a dead application.
-		p.cfg.DeadPorts,
+		{"deadport", p.cfg.DeadPorts},
 		// Fills in socket paths, copies wildcard hosts for their names, and sends undeclared ports through the relay.
 		// On an edge proxy it logs the connections to imports.
-		p.cfg.Demand,
+		{"ondemand", p.cfg.Demand},
 		// Adds the TLS Secrets that a gateway reads itself.
-		p.cfg.Secrets,
+		{"gatewaysecrets", p.cfg.Secrets},
 		// Gives WebSockets their own routes and clusters. It follows every rewrite of what it copies.
-		&p.twins,
+		{"websocket", &p.twins},
 		// Limits upstream connections to the file descriptors. It follows every rewrite that adds a cluster.
-		p.cfg.Upstreams,
+		{"upstreamlimit", p.cfg.Upstreams},
 		// Joins the tags of request metrics, which saves Envoy CPU.
-		&p.tags,
-		// Keeps clusters from losing priorities. It is last, because the others may remove endpoints.
-		rewriteFunc(p.pad),
+		{"jointags", steps(jointags.Steps())},
 	}
 }
 
-func (p *publisher) rewrite(state xds.State) xds.State {
+// Rewrites names the rewrites of all kinds of proxy, in order.
+func (p *publisher) Rewrites() (names []string) {
 	for _, r := range p.rewrites() {
-		if r != nil {
-			state = r.Apply(state)
+		names = append(names, r.name)
+	}
+	return append(names, "priority")
+}
+
+func (p *publisher) newDriver() *rewrite.Driver {
+	var all steps
+	for _, r := range p.rewrites() {
+		if r.Rewrite != nil {
+			all = append(all, r.Steps()...)
 		}
 	}
-	return state
+	return rewrite.New(all...)
 }
 
+// pad keeps clusters from losing priorities. It works on the Driver's result, because it must know which clusters Envoy rebuilds.
 func (p *publisher) pad(state xds.State) xds.State {
 	state, again := p.padder.Apply(state, time.Now())
 	p.unpad = nil
@@ -87,8 +102,8 @@ func (p *publisher) pad(state xds.State) xds.State {
 func (p *publisher) watchOverlays(ctx context.Context, group *errgroup.Group) <-chan struct{} {
 	changed := make(chan struct{}, 1)
 	for _, r := range p.rewrites() {
-		overlay, watched := r.(Overlay)
-		if _, demand := r.(Demand); !watched || demand {
+		overlay, watched := r.Rewrite.(Overlay)
+		if _, demand := r.Rewrite.(Demand); !watched || demand {
 			continue
 		}
 		signals := overlay.Watch(ctx)

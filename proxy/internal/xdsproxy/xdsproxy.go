@@ -113,7 +113,7 @@ type Stats struct {
 // New returns a Proxy that has no configuration yet.
 func New(cfg Config) *Proxy {
 	h := &Proxy{
-		publisher: publisher{cfg: cfg, files: newFileSecrets(cfg.Log), ports: newRelocator(cfg.PortOffset), padder: priority.New(), save: make(chan xds.State, 1)},
+		publisher: publisher{cfg: cfg, files: newFileSecrets(cfg.Log), padder: priority.New(), save: make(chan xds.State, 1)},
 		link:      newLink(cfg.Uplink, cfg.Log),
 		reports:   make(chan envoyReport),
 		client:    newClient(xds.State{}, cfg.types()),
@@ -121,6 +121,7 @@ func New(cfg Config) *Proxy {
 		moved:     movedSlots{received: map[string]bool{}, accepted: map[string]bool{}},
 		received:  map[string]bool{},
 	}
+	h.driver = h.newDriver()
 	h.files.kube.api = cfg.SecretAPI
 	if roots, err := systemRoots(); err == nil {
 		h.system = []xds.Resource{roots}
