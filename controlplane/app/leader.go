@@ -110,7 +110,7 @@ func (r *process) lead(ctx context.Context) error {
 	return platform.Run(ctx, platform.Elected{}, append(
 		cluster.Parts(platform.ControlPlane{
 			ServeAdmin: api.Serve, MoveGateways: core.Move, UseHubs: core.Hubs().Use, Findings: local.Findings.ByObject, Omitted: core.LeftOut, GatewayReady: proxies.Tracker.GatewayReady,
-			Served: proxies.Served, Acknowledged: proxies.Acknowledged,
+			Served: proxies.Served, Acknowledged: proxies.Acknowledged, Proxies: proxies.Proxies, Invitations: newInvitations(core),
 			Membership: platform.Membership{Trust: stored.Membership().Trust, Found: federation.InitUnattended, Join: federation.Join},
 		}),
 		platform.LeaderOnly(issuers.Run), platform.LeaderOnly(monitor.Run), platform.LeaderOnly(telemetry.Run), platform.LeaderOnly(enrollment.Run),
@@ -120,6 +120,10 @@ func (r *process) lead(ctx context.Context) error {
 		platform.LeaderOnly(func(ctx context.Context) error { return port.Run(ctx, api.Serve, metrics.Serve) }),
 		platform.LeaderOnly(func(ctx context.Context) error { return local.RecordEvents(ctx, core, events) }),
 	)...)
+}
+
+func newInvitations(core *peers.Core) platform.Invitations {
+	return platform.Invitations{Membership: core.Membership(), Audit: core.Audit(), Record: core.Record, CreateToken: core.Hubs().CreateToken}
 }
 
 func newGateways(c Config, cluster platform.Cluster, core *peers.Core) adminapi.Gateways {

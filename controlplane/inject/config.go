@@ -5,6 +5,8 @@ import (
 	"fmt"
 
 	corev1 "k8s.io/api/core/v1"
+
+	"isthmus.dev/isthmus/internal/proxytags"
 )
 
 // Config is what all sidecars of a cluster have in common. Lists are comma-separated strings, as in Istio's annotations,
@@ -18,6 +20,9 @@ type Config struct {
 	// Drain is terminationDrainDuration for pods that do not set it; empty: the sidecar's default. See [ParseDrain].
 	Drain string `json:"-"`
 
+	// Tags replace the tag of Image in some namespaces. A pinned proxy exits at a flag that its release lacks, so pass new
+	// settings to the injected containers as environment variables.
+	Tags *proxytags.Pins `json:"tags,omitempty"`
 	// CNI reports that the CNI plugin installs the redirect, so the init container needs no privileges.
 	CNI bool `json:"cni,omitempty"`
 	// ImagePullSecrets are the Secrets, in the pod's namespace, with which Image is pulled.

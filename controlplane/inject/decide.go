@@ -72,6 +72,16 @@ func (c Config) Decide(r Request) (Decision, error) {
 	if hasSidecar(r.Pod) {
 		return c.revisit(r)
 	}
+	c.Image = c.Tags.Image(c.Image, r.Namespace.Name)
+	d, err := c.decideNew(r)
+	if warning := c.Tags.Warning(r.Namespace.Name); warning != "" && len(d.Patch) > 0 {
+		d.Warnings = append(d.Warnings, warning)
+	}
+	return d, err
+}
+
+// decideNew is Decide for a pod without the sidecar.
+func (c Config) decideNew(r Request) (Decision, error) {
 	if WantsGateway(r.Pod) {
 		return c.decideGateway(r)
 	}

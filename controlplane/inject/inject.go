@@ -53,6 +53,7 @@ const (
 // Pod gives the changes that put a sidecar into a pod, which Skips has not left out. An error is of a pod that would not work.
 // [Config.Decide] also returns warnings.
 func Pod(p *corev1.Pod, c Config) ([]Operation, error) {
+	c.Image = c.Tags.Image(c.Image, p.Namespace)
 	d, err := c.add(Request{Pod: p})
 	return d.Patch, err
 }

@@ -155,5 +155,11 @@ func AddValues(values map[string]any, files, set []string) error {
 			return hint.Code(fmt.Errorf("--set %s: %w", one, err), exit.CodeUsage)
 		}
 	}
+	tags := proxyTags(values)
+	for namespace, tag := range tags {
+		if number, ok := tag.(int64); ok { // from --set, which loses no digit
+			tags[namespace] = fmt.Sprint(number)
+		}
+	}
 	return nil
 }

@@ -1,6 +1,7 @@
 package chart
 
 import (
+	"cmp"
 	"errors"
 	"regexp"
 	"slices"
@@ -13,7 +14,7 @@ import (
 	"isthmus.dev/isthmus/internal/hint"
 )
 
-// parseValues reads a values file as Helm does, except that a numeric image.tag keeps its spelling. Helm reads the
+// parseValues reads a values file as Helm does, except that numeric image tags keep their spelling. Helm reads the
 // tags 1.0 and 010 as 1 and 8, which no schema can detect.
 func parseValues(text []byte) (map[string]any, error) {
 	var values map[string]any
@@ -27,7 +28,24 @@ func parseValues(text []byte) (map[string]any, error) {
 			image["tag"] = spelt.Image.Tag
 		}
 	}
+	var spelt struct {
+		Proxy struct{ Tags map[string]yamlv3.Node }
+	}
+	if tags := proxyTags(values); tags != nil && yamlv3.Unmarshal(text, &spelt) == nil {
+		for namespace, node := range spelt.Proxy.Tags {
+			if _, numeric := tags[namespace].(float64); numeric {
+				tags[namespace] = cmp.Or(node.Alias, &node).Value
+			}
+		}
+	}
 	return values, nil
+}
+
+// proxyTags returns the value proxy.tags, or nil.
+func proxyTags(values map[string]any) map[string]any {
+	proxy, _ := values["proxy"].(map[string]any)
+	tags, _ := proxy["tags"].(map[string]any)
+	return tags
 }
 
 // violation matches a line of Helm's schema errors: the JSON pointer of a value, and what is wrong with it.

@@ -70,6 +70,11 @@ federation:
   # The name of a Secret in isthmus-system whose key `token` holds a join token. You can create or replace the Secret after the
   # installation.
   joinTokenSecret: ""
+  # The clusters that may join, such as `[{name: west, namespaces: [shop], region: eu, hubs: [east]}]`. For each that has never joined,
+  # the authority cluster keeps a join token in the Secret `isthmus-join-NAME`. `isthmus check` names invalid rows.
+  # See docs/tasks/gitops.md.
+  # @schema {maxItems: 1000}
+  invite: []
   # Keep this cluster drained, so that clients use its exported services only where no other cluster can serve them. Changing it
   # restarts the control plane. False does not end a drain that the CLI started.
   # See docs/tasks/drain.md.
@@ -249,6 +254,11 @@ injection:
 
 # Defaults for injected sidecars. A pod's annotations take precedence. Changes apply to new pods.
 proxy:
+  # The image tags of injected sidecars and gateways by namespace, such as `{"*": "0.5.0", staging: ""}`. `*` covers the other
+  # namespaces, and an empty tag means `image.tag`. Put tags in quotes. Changing it restarts the control plane.
+  # See docs/operations/staged-upgrade.md.
+  # @schema {maxProperties: 400}
+  tags: {}
   # The resource requests and limits of the sidecar and its init container. Unset requests are 20m and 64Mi.
   # Unset limits stay unset, unless the namespace's ResourceQuota requires them.
   resources: {}
@@ -345,7 +355,7 @@ gateway:
   # Changing it restarts the control plane. See docs/tasks/behind-nat.md.
   # @schema {type: [array, string], maxItems: 4, items: {type: string, pattern: "^[a-z0-9]([-a-z0-9]{0,61}[a-z0-9])?$"}}
   via: []
-  # The ports at which this cluster carries members that can only dial out, one each, such as `15500-15509`. The Service exposes all of
+  # The ports at which this cluster carries members that can only dial out, one each, such as `15500-15503`. The Service exposes all of
   # them; with NodePort they are also the node ports. Empty carries none. Changing it restarts the control plane.
   # @schema {pattern: "^([0-9]{4,5}-[0-9]{4,5})?$"}
   hubPorts: ""
@@ -580,6 +590,9 @@ gatewayAPI:
   replicas: 2
   # Default annotations for new LoadBalancer Services. A Gateway's own take precedence.
   annotations: {}
+  # The `externalTrafficPolicy` of their LoadBalancer Services. Existing Services of the class `istio` keep theirs.
+  # See docs/operations/load-balancers.md.
+  externalTrafficPolicy: Local
   # How long a Gateway's terminating pod keeps serving before it drains. Set it to the time that your load balancer needs to stop
   # sending it new connections.
   # @default 10s

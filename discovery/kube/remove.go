@@ -97,6 +97,11 @@ func (c *Client) Sidecars(ctx context.Context) ([]installation.Pod, error) {
 		if owner := metav1.GetControllerOf(p); owner != nil {
 			pod.OwnerKind, pod.Owner = owner.Kind, owner.Name
 		}
+		for _, container := range slices.Concat(p.Spec.InitContainers, p.Spec.Containers) {
+			if container.Name == mesh.SidecarContainer || container.Name == "istio-proxy" && !hasSidecar(p) {
+				pod.ProxyImage = container.Image
+			}
+		}
 		out = append(out, pod)
 	})
 	return out, err

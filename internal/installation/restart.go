@@ -12,6 +12,7 @@ type Pod struct {
 	Namespace, Name  string
 	OwnerKind, Owner string // empty without a controller
 	TemplateHash     string // the label pod-template-hash
+	ProxyImage       string // of the injected sidecar or gateway, if known
 }
 
 // Restarts lists pods and the commands that replace them.

@@ -27,7 +27,7 @@ var portTables = []struct {
 		{"15020", "Prometheus", "Metrics, at `/metrics` and `/stats/prometheus`. On Kubernetes; elsewhere only with `--metrics`."},
 		{"15021", "kubelet", "Readiness probe, `/healthz/ready`. Only on Kubernetes."},
 		{"15443", "other clusters", "All cross-cluster traffic, routed by SNI. The Service `isthmus-gateway` exposes it. A hub's gateways also connect to each other here."},
-		{"15500 15509", "other clusters", "Only on a [hub](../tasks/behind-nat.md): the first and last port of the usual range in `gateway.hubPorts`. Each leads to one member."},
+		{"15500 15503", "other clusters", "Only on a [hub](../tasks/behind-nat.md): the first and last port of the usual range in `gateway.hubPorts`. Each leads to one member."},
 	}},
 	{"## Edge proxy ports\n\nThe edge proxy also listens at one port for each imported TCP port, in the range `edge.ports` (20000-29999 by default).", "Port | Clients | Purpose", [][3]string{
 		{"15008", "east-west gateways", "mTLS traffic from other clusters to exported pods without a sidecar."},
@@ -94,6 +94,7 @@ var portTables = []struct {
 		{"networking.istio.io/traffic-distribution", "[Service](service.md), [ServiceEntry](serviceentry.md)", "`PreferSameZone`, `PreferClose` or `PreferSameNode` makes clients [prefer their zone](../tasks/traffic.md#keep-requests-in-a-zone)."},
 		{"service.kubernetes.io/topology-mode service.kubernetes.io/topology-aware-hints", "[Service](service.md)", "`Auto` makes clients prefer their zone."},
 		{"service.beta.kubernetes.io/load-balancer-source-ranges", "A gateway's Service", "With only IPv4 ranges, the Service gets no IPv6 address."},
+		{"service.beta.kubernetes.io/aws-load-balancer-type", "A Gateway's Service", "`gatewayAPI.annotations` sets it only on a new Service."},
 	}},
 	{"## Workload and topology labels", "Label | On | Effect", [][3]string{
 		{"security.istio.io/tlsMode", "[WorkloadEntry](workloadentry.md)", "`istio` declares that the workload has a sidecar, and any other value that it has none. While MeshSettings has `trustIstio`, the injector sets `istio` on pods that lack the label."},
@@ -108,7 +109,7 @@ var portTables = []struct {
 	}},
 	{"## Internal labels and annotations\n\nIsthmus, Kubernetes or kubectl manage these. Do not change them.", "Name | On | Purpose", [][3]string{
 		{"sidecar.istio.io/status", "Pod", "Marks an injected pod for Kiali."},
-		{"app.kubernetes.io/component app.kubernetes.io/managed-by kubectl.kubernetes.io/default-container", "Isthmus's own objects", "Standard metadata."},
+		{"app.kubernetes.io/component app.kubernetes.io/created-by app.kubernetes.io/managed-by kubectl.kubernetes.io/default-container", "Isthmus's own objects", "Standard metadata."},
 		{"gateway.networking.k8s.io/bundle-version multicluster.x-k8s.io/release-version", "CRDs", "Record the CRD's release, so that `isthmus install` does not replace a newer CRD with an older one."},
 		{"kubernetes.io/service-name endpointslice.kubernetes.io/managed-by kubernetes.io/hostname kubernetes.io/metadata.name pod-template-hash kubectl.kubernetes.io/last-applied-configuration", "various", "Set by Kubernetes or kubectl."},
 		{"argocd.argoproj.io/sync-options argocd.argoproj.io/compare-options", "CRDs", "Keep Argo CD from deleting a CRD that the chart rendered, and from reporting it as extraneous."},

@@ -2,6 +2,7 @@ package manifest
 
 import (
 	"bytes"
+	"cmp"
 	"errors"
 	"fmt"
 	"strings"
@@ -54,7 +55,11 @@ those Helm values, and the command contacts no cluster.`,
 			if len(values)+len(set) > 0 && strings.HasPrefix(sidecar.Image, "isthmus.dev/") {
 				g.Printer.Progressf("warning: the image %s is not published; set image.registry", sidecar.Image)
 			}
-			return editFiles(&g.Printer, files, sidecar.Decide, "sidecar injected")
+			decide := func(r inject.Request) (inject.Decision, error) {
+				r.Namespace.Name = cmp.Or(r.Namespace.Name, g.Namespace)
+				return sidecar.Decide(r)
+			}
+			return editFiles(&g.Printer, files, decide, "sidecar injected")
 		},
 	}
 	selected.AddFlags(c)

@@ -10,11 +10,13 @@ import (
 	"isthmus.dev/isthmus/internal/health"
 	"isthmus.dev/isthmus/internal/hint"
 	"isthmus.dev/isthmus/internal/several"
+	"isthmus.dev/isthmus/internal/version"
 	"isthmus.dev/isthmus/mesh"
 )
 
 func (c *cluster) Checks(ctx context.Context) []health.Check {
 	return slices.Concat(c.declared.checks(ctx), c.source.Checks(), []health.Check{c.writes.Check()}, c.imports.Checks(),
+		c.invitations.Checks(), checkPins(c.state.Snapshot(), c.Sidecar.Tags, version.String(), c.proxies()),
 		c.checkSidecars(ctx), c.guards.Checks(ctx), c.machines.checks(ctx), c.client.Checks(ctx))
 }
 

@@ -12,12 +12,14 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
+	adminpb "isthmus.dev/isthmus/api/admin"
 	"isthmus.dev/isthmus/controlplane/admin"
 	"isthmus.dev/isthmus/controlplane/inject/webhook"
 	"isthmus.dev/isthmus/controlplane/internal/gatewaysecrets"
 	"isthmus.dev/isthmus/controlplane/internal/kubernetes/certmanager"
 	"isthmus.dev/isthmus/controlplane/internal/kubernetes/gatewayapi"
 	"isthmus.dev/isthmus/controlplane/internal/kubernetes/guards"
+	"isthmus.dev/isthmus/controlplane/internal/kubernetes/invite"
 	"isthmus.dev/isthmus/controlplane/internal/kubernetes/mcs"
 	"isthmus.dev/isthmus/controlplane/internal/kubernetes/reconcile"
 	"isthmus.dev/isthmus/controlplane/internal/platform"
@@ -68,6 +70,10 @@ type cluster struct {
 	renewal   *atomic.Pointer[webhook.Renewal]
 	observed  *observed
 	writes    *reconcile.Monitor
+
+	// Set by Parts.
+	invitations *invite.Controller
+	proxies     func() []*adminpb.Proxy
 }
 
 // Open implements platform.Replica. It fences the previous leader's writes before it reads the rest of the state.
@@ -158,7 +164,8 @@ func (c *cluster) Load(ctx context.Context) error {
 
 func (c *cluster) Parts(cp platform.ControlPlane) []platform.Part {
 	log := levels.Of(c.log, "registry")
-	c.declared.control = cp.Membership
+	c.declared.control, c.proxies = cp.Membership, cp.Proxies
+	c.invitations = invite.New(invite.Config{Invitations: cp.Invitations, Client: c.client.Dynamic(), Dir: c.leaders, Log: c.declared.log})
 	c.imports.Omitted = func() []mesh.Finding {
 		if trust := c.state.Snapshot().Trust; trust != nil {
 			return cp.Omitted()[trust.Self]
@@ -188,6 +195,7 @@ func (c *cluster) Parts(cp platform.ControlPlane) []platform.Part {
 		platform.LeaderOnly((&publisher{api: c.client, config: c.Config, state: c.state, monitor: c.writes, log: c.log}).run),
 		platform.LeaderOnly(c.machines.recordReadiness),
 		platform.LeaderOnly(c.declared.run),
+		platform.LeaderOnly(c.invitations.Run),
 		platform.LeaderOnly(func(ctx context.Context) error {
 			listener, err := listenForwarded(kube.AdminPort)
 			if err != nil {

@@ -137,7 +137,7 @@ func (d *declared) attempt(ctx context.Context) *pending {
 		return d.left()
 	case errors.Is(err, kube.ErrNoSecret):
 		return &pending{"waiting for the join token", hint.Wrapf(err,
-			"run isthmus cluster token create NAME on the authority cluster, with --rejoin if this cluster was a member, then here: kubectl -n %s create secret generic %s --from-literal=%s=TOKEN",
+			"copy the Secret of this cluster's invitation, or run isthmus cluster token create NAME on the authority cluster, with --rejoin if this cluster was a member, then here: kubectl -n %s create secret generic %s --from-literal=%s=TOKEN",
 			mesh.SystemNamespace, d.JoinTokenSecret, tokenKey)}
 	case err != nil:
 		return &pending{"waiting for a readable join token in " + d.secretName(), err}

@@ -32,6 +32,9 @@ const listWait = 10 * time.Second
 // serveWebhook puts sidecars into new pods, until ctx ends. Every replica does: pods start while another one takes over.
 func (p *Platform) serveWebhook(ctx context.Context) error {
 	log := levels.Of(p.log, "webhook")
+	for _, problem := range p.config.Sidecar.Tags.Problems() {
+		log.Warn("a proxy pin has no effect", "err", problem)
+	}
 	certificate, err := p.webhookCertificate(ctx)
 	if err != nil {
 		return err

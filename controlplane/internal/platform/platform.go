@@ -5,6 +5,7 @@ package platform
 import (
 	"context"
 	"net"
+	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
 
@@ -12,6 +13,9 @@ import (
 	"isthmus.dev/isthmus/controlplane/admin"
 	"isthmus.dev/isthmus/controlplane/allocate/commit"
 	"isthmus.dev/isthmus/controlplane/world"
+	"isthmus.dev/isthmus/federation/audit"
+	"isthmus.dev/isthmus/federation/join"
+	"isthmus.dev/isthmus/federation/membership"
 	"isthmus.dev/isthmus/internal/backup"
 	"isthmus.dev/isthmus/internal/crosscert"
 	"isthmus.dev/isthmus/internal/health"
@@ -125,6 +129,19 @@ type ControlPlane struct {
 	Acknowledged func(*world.Snapshot, mesh.WorkloadName) bool
 	// Membership founds or joins a federation that the platform's configuration declares.
 	Membership Membership
+	// Invitations admits the clusters that it declares.
+	Invitations Invitations
+	// Proxies lists the proxies of all replicas.
+	Proxies func() []*adminpb.Proxy
+}
+
+// Invitations is the access to join tokens and to the federation's audit log.
+type Invitations struct {
+	Membership *membership.Membership
+	Audit      *audit.Log
+	Record     func(context.Context, audit.Entry) error
+	// CreateToken also reserves a port at each hub.
+	CreateToken func(ctx context.Context, g join.Grant, hubs []string) (string, time.Time, error)
 }
 
 // Membership reads and creates this cluster's membership.

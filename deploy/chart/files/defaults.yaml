@@ -115,6 +115,7 @@ egress.volumeMounts: {"default":[],"type":"array"}
 egress.volumes: {"default":[],"type":"array"}
 federation.cluster: {"default":"","type":"string"}
 federation.drain: {"default":false,"type":"boolean"}
+federation.invite: {"default":[],"type":"array"}
 federation.joinTokenSecret: {"default":"","type":"string"}
 federation.name: {"default":"","type":"string"}
 federation.region: {"default":"","type":"string"}
@@ -156,6 +157,7 @@ gateway.volumes: {"default":[],"type":"array"}
 gatewayAPI.adoptIstioClass: {"default":false,"type":"boolean"}
 gatewayAPI.annotations: {"default":{},"ofStrings":true,"type":"object"}
 gatewayAPI.deregistrationDelay: {"default":"10s","type":"string"}
+gatewayAPI.externalTrafficPolicy: {"default":"Local","type":"string"}
 gatewayAPI.gateways: {"default":true,"type":"boolean"}
 gatewayAPI.minReadySeconds: {"default":10,"type":"integer"}
 gatewayAPI.namespaces: {"default":[],"type":"array"}
@@ -228,6 +230,7 @@ proxy.includeOutboundPorts: {"default":[],"type":"any"}
 proxy.logLevel: {"default":"warning","type":"string"}
 proxy.mergeMetrics: {"default":true,"type":"boolean"}
 proxy.resources: {"default":{},"type":"object"}
+proxy.tags: {"default":{},"type":"object"}
 resourceQuota.enabled: {"default":true,"type":"boolean"}
 rootCA.certManager.issuerRef.group: {"default":"cert-manager.io","type":"string"}
 rootCA.certManager.issuerRef.kind: {"default":"Issuer","type":"string"}

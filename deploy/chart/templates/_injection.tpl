@@ -12,6 +12,7 @@ gives no output if all values have theirs. Any value may be missing, as after he
 {{- if kindIs "map" . }}{{ $secrets = append $secrets .name }}{{ else }}{{ $secrets = append $secrets . }}{{ end -}}
 {{- end -}}
 {{- with $secrets }}{{ $_ := set $out "imagePullSecrets" (join "," .) }}{{ end -}}
+{{- with $proxy.tags }}{{ $_ := set $out "tags" . }}{{ end -}}
 {{- with $proxy.resources }}{{ $_ := set $out "resources" . }}{{ end -}}
 {{- with include "isthmus.concurrency" . }}{{ $_ := set $out "concurrency" (atoi .) }}{{ end -}}
 {{- if ne ($proxy.logLevel | default "warning") "warning" }}{{ $_ := set $out "logLevel" $proxy.logLevel }}{{ end -}}

@@ -41,11 +41,11 @@ family, so without an IPv6 range every IPv6 client would be admitted.
 {{- $first := splitList "-" . | first | atoi }}
 {{- $last := splitList "-" . | last | atoi }}
 {{- if or (lt $first 1024) (gt $last 65535) (lt $last $first) (ge (sub $last $first) 100) }}
-{{- fail (printf "gateway.hubPorts %s is not a range of 1 to 100 ports between 1024 and 65535: use one such as 15500-15509" .) }}
+{{- fail (printf "gateway.hubPorts %s is not a range of 1 to 100 ports between 1024 and 65535: use one such as 15500-15503" .) }}
 {{- end }}
 {{- $ports = untilStep $first (add1 $last | int) 1 }}
 {{- if or (has 15020 $ports) (has 15021 $ports) (has 15443 $ports) }}
-{{- fail (printf "gateway.hubPorts %s includes a port of the gateway itself (15020, 15021 or 15443): use a range such as 15500-15509" .) }}
+{{- fail (printf "gateway.hubPorts %s includes a port of the gateway itself (15020, 15021 or 15443): use a range such as 15500-15503" .) }}
 {{- end }}
 {{- end }}
 {{- toJson $ports }}

@@ -14,6 +14,7 @@
 {{- $_ := set $values "resources" (mergeOverwrite $resources .Values.gatewayAPI.resources) }}
 {{- $workload := dict "root" . "name" "provisioner" "values" $values }}
 {{- $balancer := pick .Values.gatewayAPI "annotations" "minReadySeconds" }}
+{{- if eq .Values.gatewayAPI.externalTrafficPolicy "Cluster" }}{{ $_ := set $balancer "externalTrafficPolicy" "Cluster" }}{{ end }}
 {{- with .Values.ipFamilyPolicy }}{{ $_ := set $balancer "ipFamilyPolicy" . }}{{ end }}
 {{- $_ := set $balancer "deregistrationSeconds" (include "isthmus.seconds" (list "gatewayAPI.deregistrationDelay" .Values.gatewayAPI.deregistrationDelay "10s") | int) }}
 # The provisioner of the Gateway API's Gateways. It has the RBAC permissions that the control plane must not have;

@@ -89,6 +89,10 @@ rules:
 - apiGroups: [""]
   resources: [secrets] # watch: the TLS Secrets of this namespace's ingress and egress gateways
   verbs: [get, list, watch, create, update, delete]
+# The rows of federation.invite.
+- apiGroups: [""]
+  resources: [configmaps]
+  verbs: [get, list, watch]
 # Leader election, and the EndpointSlice by which the CLI finds the leader.
 - apiGroups: [coordination.k8s.io]
   resources: [leases]

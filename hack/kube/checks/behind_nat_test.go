@@ -92,7 +92,7 @@ type natLab struct {
 func TestBehindNAT(t *testing.T) {
 	east, west, shop := clusters[0], clusters[1], clusters[2]
 	l := natLab{east: east, shop: shop, callers: map[string]*cluster{"east": east, "west": west}}
-	command := l.pageCommand(t)
+	command := l.pageCommand(t, natPage)
 	for _, c := range []*cluster{east, west, shop} {
 		t.Cleanup(func() { c.removeReplaced(t) })
 		c.diagnoseOnFailure(t)
@@ -155,9 +155,9 @@ func (l natLab) undeclared(t *testing.T) {
 }
 
 // pageCommand prepares the files and the third context that the page expects.
-func (l natLab) pageCommand(t *testing.T) *exec.Cmd {
+func (l natLab) pageCommand(t *testing.T, page string) *exec.Cmd {
 	t.Helper()
-	command, _ := pageCommand(t, natPage, "")
+	command, _ := pageCommand(t, page, "")
 	manifests := natShop
 	for _, p := range []struct{ name, command, port string }{
 		{"nginx", natNginx, "{name: http, port: 8080}"}, {"postgres", postgresServer, "{name: postgres, port: 5432}"},

@@ -23,6 +23,7 @@ type upgradePreview struct {
 	From    string              `json:"from"` // the latest release that the installation is known to include
 	Notes   []upgradenotes.Note `json:"notes"`
 	Omitted int                 `json:"omitted"` // entries that match no object
+	Proxies proxyStages         `json:"proxies,omitzero"`
 }
 
 // previewUpgrade prints the changelog entries that concern the cluster, and then checks values and prerequisites.
@@ -44,20 +45,22 @@ func previewUpgrade(ctx context.Context, g *cli.Globals, open client.Opener, fla
 	}
 	notes := append([]upgradenotes.Note{}, upgradenotes.Select(ctx, routeLister{platform, g}, all)...) // never null in JSON
 	preview := upgradePreview{From: installed.String(), Notes: notes, Omitted: len(all) - len(notes)}
+	var plan upgradePlan
+	release, err := platform.HelmRelease(ctx)
+	if err != nil || release != "" {
+		preview.Proxies = installedStages(ctx, platform)
+	} else if plan, err = flags.plan(ctx, g, open); err == nil {
+		preview.Proxies = stagesOf(ctx, platform, renderedControlPlane(plan.documents))
+	}
 	if err := g.Printer.Print(output.View{Doc: preview, Text: preview.print}); err != nil {
 		return err
 	}
-	release, err := platform.HelmRelease(ctx)
 	if err != nil {
 		return err
 	}
 	if release != "" {
 		g.Printer.Progressf("the values of Helm release %s were not checked; use helm upgrade", output.Clean(release))
 		return nil
-	}
-	plan, err := flags.plan(ctx, g, open)
-	if err != nil {
-		return err
 	}
 	if err := prepared(ctx, g, platform, plan.manifests()); err != nil {
 		return err
@@ -113,6 +116,7 @@ func (u upgradePreview) print(p *output.Printer) {
 	const maxNames = 5
 	p.Printf("dry run: %s since %s to review; %d omitted because no object matches\n",
 		output.Count(len(u.Notes), "change"), u.From, u.Omitted)
+	u.Proxies.print(p)
 	previous := ""
 	for _, note := range u.Notes {
 		if heading := note.Version + ": " + note.Group; heading != previous {

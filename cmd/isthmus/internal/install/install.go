@@ -41,6 +41,8 @@ type installedDoc struct {
 	Role         string `json:"role,omitempty"` // authority or member
 	RecoveryFile string `json:"recoveryFile,omitempty"`
 	Passphrase   string `json:"passphrase,omitempty"`
+
+	Proxies proxyStages `json:"proxies,omitzero"`
 }
 
 type installedObject struct {
@@ -283,6 +285,7 @@ func install(ctx context.Context, g *cli.Globals, open client.Opener, apis defin
 	}
 	if err == nil {
 		dns.advise(ctx, &g.Printer, platform)
+		doc.Proxies = stagesOf(ctx, platform, renderedControlPlane(documents))
 	}
 	return errors.Join(err, g.Printer.Print(doc.view())) // even after an error: the passphrase is known only now
 }
@@ -400,6 +403,7 @@ func (doc installedDoc) counted() string {
 
 func (doc installedDoc) print(p *output.Printer) {
 	p.Printf("the control plane is ready; %s\n", doc.counted())
+	doc.Proxies.print(p)
 	if doc.Federation == "" {
 		return
 	}

@@ -39,6 +39,7 @@ func checkKubernetes(ctx context.Context, g *cli.Globals, open client.Opener, ot
 		checks = append(checks, istio.checks()...)
 		checks = append(checks, checkExposure(comparing, platform)...)
 		checks = append(checks, checkInjectors(comparing, platform)...)
+		checks = append(checks, installedStages(comparing, platform).checks()...)
 	}
 	if serving {
 		trying, cancel := context.WithTimeout(ctx, g.Timeout)

@@ -58,7 +58,8 @@ If an earlier CLI installed Isthmus without storing the values, the command reco
 running objects and lists them. If Helm installed Isthmus, use 'helm upgrade' instead.
 
 If you set image.tag in an earlier install or upgrade, pass the new tag with --set image.tag=TAG.
-Pods keep their old sidecar until they restart.
+Pods keep their old sidecar until they restart. The command lists those pods, and the namespaces that
+proxy.tags pins to another proxy image.
 
 ` + dnsHelp,
 		Example: "  isthmus upgrade --context east --dry-run\n  isthmus upgrade --context east --set image.tag=2",

@@ -10,6 +10,9 @@ import (
 	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
 )
 
+// awsType selects the controller of a load balancer on AWS. Changing it on an existing Service orphans the load balancer.
+const awsType = "service.beta.kubernetes.io/aws-load-balancer-type"
+
 // Balancer has the settings that the platform's load balancers need.
 type Balancer struct {
 	// Annotations are defaults for LoadBalancer Services. A Gateway's own take precedence.
@@ -18,6 +21,8 @@ type Balancer struct {
 	MinReady, Deregistration time.Duration
 	// IPFamilyPolicy is that of the Services. If it is empty, the API server retains an existing Service's.
 	IPFamilyPolicy string
+	// ExternalTrafficPolicy is that of LoadBalancer Services. Empty means Local.
+	ExternalTrafficPolicy string
 }
 
 // DefaultBalancer returns the settings for a platform without a profile.
@@ -31,15 +36,15 @@ func ParseBalancer(text string) (Balancer, error) {
 	written := struct {
 		Annotations                            map[string]string
 		MinReadySeconds, DeregistrationSeconds int32
-		IPFamilyPolicy                         string
-	}{nil, int32(b.MinReady.Seconds()), int32(b.Deregistration.Seconds()), ""}
+		IPFamilyPolicy, ExternalTrafficPolicy  string
+	}{nil, int32(b.MinReady.Seconds()), int32(b.Deregistration.Seconds()), "", ""}
 	if err := json.Unmarshal([]byte(text), &written); err != nil {
 		return b, fmt.Errorf("read the Helm values under gatewayAPI: %w", err)
 	}
 	if written.MinReadySeconds < 0 || written.DeregistrationSeconds < 0 {
 		return b, errors.New("minReadySeconds and deregistrationSeconds must not be negative")
 	}
-	b.Annotations, b.IPFamilyPolicy = written.Annotations, written.IPFamilyPolicy
+	b.Annotations, b.IPFamilyPolicy, b.ExternalTrafficPolicy = written.Annotations, written.IPFamilyPolicy, written.ExternalTrafficPolicy
 	b.MinReady = time.Duration(written.MinReadySeconds) * time.Second
 	b.Deregistration = time.Duration(written.DeregistrationSeconds) * time.Second
 	return b, nil
@@ -60,5 +65,8 @@ func (b Balancer) forService(service *unstructured.Unstructured) Balancer {
 		_, found := present[key]
 		return !found
 	})
+	if _, set := b.Annotations[awsType]; set {
+		b.Annotations[awsType] = present[awsType]
+	}
 	return b
 }

@@ -8,7 +8,6 @@ import (
 	"log/slog"
 	"maps"
 	"slices"
-	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -24,6 +23,7 @@ import (
 	"isthmus.dev/isthmus/config"
 	"isthmus.dev/isthmus/controlplane/internal/kubernetes/reconcile"
 	"isthmus.dev/isthmus/controlplane/world"
+	"isthmus.dev/isthmus/internal/proxytags"
 	"isthmus.dev/isthmus/mesh"
 	"isthmus.dev/isthmus/rule"
 )
@@ -289,7 +289,7 @@ func (c *Provisioner) provision(ctx context.Context, gateway *unstructured.Unstr
 	if !c.manages(gateway.GetNamespace()) {
 		return fmt.Errorf("namespace %s %w", gateway.GetNamespace(), errUnmanaged)
 	}
-	image, name := c.injectedImage(), c.nameOf(gateway)
+	image, name := c.injectedImage(gateway.GetNamespace()), c.nameOf(gateway)
 	if live, _ := c.cached("Deployment", gateway.GetNamespace(), name); live != nil && image == "" {
 		image, _, _ = unstructured.NestedString(live.Object, "spec", "template", "metadata", "annotations", annotationImage)
 	}
@@ -305,23 +305,20 @@ func (c *Provisioner) provision(ctx context.Context, gateway *unstructured.Unstr
 	return worse(c.applyAll(ctx, provisioned, template.objects(gateway, p.listeners), gateway), unshared)
 }
 
-// injectedImage returns the proxy image that new pods get, or "" while the injectors disagree. Gateways that rolled
+// injectedImage returns the proxy image that a namespace's new pods get, or "" while the injectors disagree. Gateways that rolled
 // during an upgrade of the control plane could get the old image again.
-func (c *Provisioner) injectedImage() string {
+func (c *Provisioner) injectedImage(namespace string) string {
 	var images []string
 	for _, pod := range c.list("Pod") {
 		if field[corev1.PodStatus](pod, "status").Phase != corev1.PodRunning {
 			continue
 		}
-		image := ""
+		var args []string
 		for _, container := range field[corev1.PodSpec](pod, "spec").Containers {
-			for _, arg := range container.Args {
-				if value, ok := strings.CutPrefix(arg, "--proxy-image="); ok {
-					image = value
-				}
-			}
+			args = append(args, container.Args...)
 		}
-		images = append(images, image)
+		image, pins := proxytags.FromArgs(args)
+		images = append(images, pins.Image(image, namespace))
 	}
 	if len(slices.Compact(images)) != 1 {
 		return ""

@@ -61,7 +61,7 @@ func TestGatewaysRollOnlyWhenInjectorsAgree(t *testing.T) {
 	for phase, want := range map[string]string{"Running": "", "Failed": "new"} {
 		c := NewProvisioner(nil, ProvisionerConfig{}, nil)
 		c.preload(t, "Pod", pod("a", phase, "old"), pod("b", "Running", "new"), pod("c", "Running", "new"))
-		if got := c.injectedImage(); got != want {
+		if got := c.injectedImage("shop"); got != want {
 			t.Errorf("with an old pod in phase %s: got %q, want %q", phase, got, want)
 		}
 	}

@@ -85,7 +85,7 @@ func (t Template) objects(gateway *unstructured.Unstructured, listeners []rule.L
 		service["type"] = kind
 	}
 	if service["type"] == "LoadBalancer" {
-		service["externalTrafficPolicy"] = "Local" // keeps the clients' addresses for policies
+		service["externalTrafficPolicy"] = cmp.Or(t.ExternalTrafficPolicy, "Local") // Local keeps the clients' addresses for policies
 		if len(spec.Addresses) > 0 && spec.Addresses[0].Value != "" {
 			service["loadBalancerIP"] = spec.Addresses[0].Value
 		}

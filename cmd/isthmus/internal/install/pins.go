@@ -1,0 +1,129 @@
+package install
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"maps"
+	"slices"
+	"strings"
+
+	"go.yaml.in/yaml/v3"
+
+	"isthmus.dev/isthmus/cmd/isthmus/internal/client"
+	"isthmus.dev/isthmus/cmd/isthmus/internal/jsontree"
+	"isthmus.dev/isthmus/deploy/chart"
+	"isthmus.dev/isthmus/internal/health"
+	"isthmus.dev/isthmus/internal/installation"
+	"isthmus.dev/isthmus/internal/output"
+	"isthmus.dev/isthmus/internal/proxytags"
+	"isthmus.dev/isthmus/internal/several"
+)
+
+// proxyStages compares the pods with the proxy images that a control plane injects.
+type proxyStages struct {
+	Pins    map[string]string `json:"pins,omitempty"`
+	Ignored []string          `json:"ignored,omitempty"` // the invalid rows
+	// Restarts are the pods that would get another image now. Unchecked is why they are unknown.
+	Restarts  installation.Restarts `json:"restarts,omitzero"`
+	Unchecked string                `json:"unchecked,omitempty"`
+}
+
+// injectedBy returns the default proxy image and the pins of the control plane's Deployment, which may be nil.
+func injectedBy(deployment map[string]any) (string, *proxytags.Pins) {
+	var args []string
+	for _, container := range jsontree.List(deployment, "spec", "template", "spec", "containers") {
+		for _, arg := range jsontree.List(container, "args") {
+			args = append(args, jsontree.Text(arg))
+		}
+	}
+	return proxytags.FromArgs(args)
+}
+
+// renderedControlPlane returns the control plane's Deployment among YAML documents, or nil.
+func renderedControlPlane(documents []byte) map[string]any {
+	for decoder := yaml.NewDecoder(bytes.NewReader(documents)); ; {
+		var object map[string]any
+		if decoder.Decode(&object) != nil {
+			return nil
+		}
+		if object["kind"] == "Deployment" && jsontree.Text(object, "metadata", "name") == "isthmus-controlplane" {
+			return object
+		}
+	}
+}
+
+// stagesOf lists the pins of the control plane's Deployment, and the pods that differ from what it injects.
+func stagesOf(ctx context.Context, platform client.Platform, deployment map[string]any) proxyStages {
+	image, pins := injectedBy(deployment)
+	stages := proxyStages{Pins: pins.Rows(), Ignored: pins.Problems()}
+	pods, err := platform.Sidecars(ctx)
+	if err != nil {
+		stages.Unchecked = err.Error()
+	}
+	stages.Restarts = installation.RestartsOf(slices.DeleteFunc(pods, func(p installation.Pod) bool {
+		return p.ProxyImage == "" || proxytags.Satisfies(p.ProxyImage, pins.Image(image, p.Namespace))
+	}))
+	return stages
+}
+
+// installedStages is stagesOf for the running installation. It is empty unless that has pins.
+func installedStages(ctx context.Context, platform client.Platform) proxyStages {
+	deployment, err := platform.Object(ctx, "apps/v1", "Deployment", chart.Namespace, "isthmus-controlplane")
+	if _, pins := injectedBy(deployment); err != nil || pins == nil {
+		return proxyStages{}
+	}
+	return stagesOf(ctx, platform, deployment)
+}
+
+// describe returns the facts, and the steps that remain.
+func (s proxyStages) describe() (facts, steps []string) {
+	const mostPods, mostCommands = 10, 10
+	var rows []string
+	for _, namespace := range slices.Sorted(maps.Keys(s.Pins)) {
+		rows = append(rows, namespace+"="+cmp.Or(s.Pins[namespace], "(not pinned)"))
+	}
+	if len(rows) > 0 {
+		facts = append(facts, "proxy.tags pins the proxy, but not its configuration: "+strings.Join(rows, ", "))
+	}
+	if len(s.Ignored) > 0 {
+		facts, steps = append(facts, s.Ignored...), append(steps, "correct proxy.tags before you restart any pod")
+	}
+	if s.Unchecked != "" {
+		facts = append(facts, "cannot tell which pods need a restart: "+s.Unchecked)
+		steps = append(steps, "isthmus proxy status lists every proxy's version")
+	}
+	if r := s.Restarts; len(r.Pods) > 0 {
+		facts = append(facts, "pods that need a restart to get their namespace's proxy: "+several.Of(r.Pods, mostPods))
+		steps = append(steps, r.Commands[:min(len(r.Commands), mostCommands)]...)
+		if more := len(r.Commands) - mostCommands; more > 0 {
+			steps = append(steps, "and likewise in "+output.Count(more, "more namespace"))
+		}
+		if len(r.Manual) > 0 {
+			steps = append(steps, "recreate "+several.Of(r.Manual, mostPods))
+		}
+	}
+	return facts, steps
+}
+
+func (s proxyStages) checks() []health.Check {
+	facts, steps := s.describe()
+	if len(facts) == 0 {
+		return nil
+	}
+	check := health.Check{ID: "proxy-tags", Status: health.Warn, Message: strings.Join(facts, "; "), Hint: strings.Join(steps, "; ")}
+	if len(steps) == 0 {
+		check.Status, check.Message = health.OK, check.Message+"; no pod needs a restart"
+	}
+	return []health.Check{check}
+}
+
+func (s proxyStages) print(p *output.Printer) {
+	facts, steps := s.describe()
+	for _, fact := range facts {
+		p.Printf("%s\n", output.Clean(fact))
+	}
+	for _, step := range steps {
+		p.Printf("  %s\n", output.Clean(step))
+	}
+}
