@@ -15,7 +15,7 @@ import (
 func (s *Source) inForce(by *config.Compiler, u *unstructured.Unstructured) mesh.SetObject {
 	stored := compiled(by, u)
 	// Kubernetes validates Services itself, and a WorkloadGroup configures no proxy.
-	if _, known := config.KindNamed(stored.Name.Kind); !known || stored.Name.Kind == config.KindService || stored.Name.Kind == config.KindWorkloadGroup {
+	if _, known := usedKinds[stored.Name.Kind]; !known || stored.Name.Kind == config.KindService || stored.Name.Kind == config.KindWorkloadGroup {
 		return stored
 	}
 	if !config.HasError(stored.Findings) {

@@ -24,9 +24,18 @@ import (
 // discoverEvery is how often the served APIs are discovered. discoverSoon is the pause during start-up.
 const discoverEvery, discoverSoon = 5 * time.Second, time.Second
 
+// usedKinds are the kinds by name. config.KindNamed is too slow to call for each object.
+var usedKinds = func() map[string]config.Kind {
+	all := map[string]config.Kind{}
+	for _, k := range config.Kinds() {
+		all[k.Name] = k
+	}
+	return all
+}()
+
 // usedKind returns the kind of a resource that configures the mesh. Other resources are watched only to report that they have no effect.
 func usedKind(r schema.GroupResource) (config.Kind, bool) {
-	for _, k := range config.Kinds() {
+	for _, k := range usedKinds {
 		if k.Group == r.Group && k.Resource() == r.Resource {
 			return k, true
 		}

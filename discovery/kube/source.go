@@ -230,7 +230,7 @@ func (s *Source) configuration(r schema.GroupVersionResource) *feed {
 // kindOf is what an object's kind is called here: with its group where one of another API has the name, as Istio's Gateway has.
 func kindOf(u *unstructured.Unstructured) string {
 	is := u.GroupVersionKind().GroupKind()
-	if k, known := config.KindNamed(is.Kind); known && k.Group != is.Group {
+	if k, known := usedKinds[is.Kind]; known && k.Group != is.Group {
 		return is.String()
 	}
 	return is.Kind
