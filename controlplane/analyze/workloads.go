@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"isthmus.dev/isthmus/controlplane/internal/istiopeers"
+	"isthmus.dev/isthmus/internal/guard"
 	"isthmus.dev/isthmus/mesh"
 	"isthmus.dev/isthmus/rule"
 )
@@ -100,9 +101,12 @@ func (z *Analyzer) describe(w *mesh.Workload) string {
 // withLabel returns the workloads of a namespace that have a label.
 func (z *Analyzer) withLabel(namespace string, l label) []*mesh.Workload {
 	return z.workloads.byLabel.get(labelIn{namespace, l.key}, func() map[string][]*mesh.Workload {
-		by := map[string][]*mesh.Workload{}
+		by, labelSets := map[string][]*mesh.Workload{}, (*mesh.Workload).LabelSets
+		if guard.NeedsInjected(map[string]string{l.key: "any"}) {
+			labelSets = z.labelSets // copies each pod's labels
+		}
 		for _, w := range z.workloadsIn(namespace) {
-			for _, labels := range z.labelSets(w) {
+			for _, labels := range labelSets(w) {
 				value := labels[l.key]
 				if list := by[value]; len(list) == 0 || list[len(list)-1] != w {
 					by[value] = append(list, w)
