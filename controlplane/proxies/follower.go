@@ -24,6 +24,8 @@ import (
 const (
 	// pace is the shortest time between two looks of a Follower: many changes at once are seen together.
 	pace = 50 * time.Millisecond
+	// pacePerProxy lengthens it in a large cluster, because a look visits every proxy.
+	pacePerProxy = 200 * time.Microsecond
 	// askEvery is how often the registry is asked for gateways that are away.
 	askEvery = 5 * time.Second
 	// askFor bounds one of these questions.
@@ -147,7 +149,7 @@ func (f *Follower) Run(ctx context.Context) error {
 	t := f.config.Tracker
 	said, kept, reissue, state := t.facts.moved.Watch(ctx), f.config.Ledger.kept.Watch(ctx), t.config.Reissue(ctx), t.config.Watch(ctx)
 	recheck := f.recheck.Watch(ctx)
-	var looked time.Time
+	var soon time.Time
 	timer := time.NewTimer(0)
 	defer timer.Stop()
 	for at := time.Now(); ; timer.Reset(time.Until(at)) {
@@ -164,12 +166,14 @@ func (f *Follower) Run(ctx context.Context) error {
 			}
 		case <-timer.C:
 			f.askGateways(ctx)
-			f.Progress()
-			looked = time.Now()
-			at = f.due(looked)
+			pause := max(pace, time.Duration(f.Progress().Total)*pacePerProxy)
+			at, soon = f.due(time.Now()), time.Now().Add(pause)
+			if pause > pace { // each proxy has its own deadlines
+				at = latest(at, soon)
+			}
 			continue
 		}
-		if soon := looked.Add(pace); soon.Before(at) {
+		if soon.Before(at) {
 			at = soon
 		}
 	}

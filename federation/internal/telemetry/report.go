@@ -110,10 +110,14 @@ func (r *Reporter) Run(ctx context.Context, send func()) error {
 
 // pause returns the time between two reports. The authority cluster gets at most 200 a second from all members.
 func (r *Reporter) pause() time.Duration {
-	if r.config.Plan == nil {
-		return reportEvery
+	pause := reportEvery
+	if own := r.own.Load(); own != nil { // making a report visits every proxy
+		pause = max(pause, time.Duration(own.report.Proxies.Total)*time.Second/5000)
 	}
-	return max(reportEvery, time.Duration(r.config.Plan.Size())*time.Second/200)
+	if r.config.Plan == nil {
+		return pause
+	}
+	return max(pause, time.Duration(r.config.Plan.Size())*time.Second/200)
 }
 
 // awaited returns the members that lack this cluster's current catalogue and may still get it, and when the wait for one of
