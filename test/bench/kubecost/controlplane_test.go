@@ -34,6 +34,11 @@ func (t trial) controlPlane(largest bool) {
 	}
 	c.store(t.B, common.route(1), common.policy(1))
 	plane := t.mesh.controlPlane(t.B, c)
+	if _, writesImports := t.mesh.(isthmus); writesImports {
+		for i := firstExport; i < c.services; i += 10 {
+			c.importAddress(t.B, serviceAt(i))
+		}
+	}
 	plane.family().settle(t.B, 2*time.Second)
 	if selected("start") {
 		plane = t.restarts(plane)

@@ -98,15 +98,20 @@ func (m isthmus) remote(b *testing.B, east, west *cluster, server pod) (vip stri
 	west.store(b, append(west.objects(s), namespace(s.namespace), s.export())...)
 	east.store(b, namespace(s.namespace))
 	gateway, sidecar = m.gateway(b, west), m.sidecar(b, west, server)
+	return east.importAddress(b, s), gateway, sidecar
+}
+
+// importAddress waits for the address of a ServiceImport.
+func (c *cluster) importAddress(b *testing.B, s service) string {
 	var imported struct{ Spec struct{ IPs []string } }
 	await(b, "import the Service", func() error {
-		err := east.request("GET", "/apis/multicluster.x-k8s.io/v1alpha1/namespaces/"+s.namespace+"/serviceimports/"+s.name, nil, &imported)
+		err := c.request("GET", "/apis/multicluster.x-k8s.io/v1alpha1/namespaces/"+s.namespace+"/serviceimports/"+s.name, nil, &imported)
 		if err == nil && len(imported.Spec.IPs) == 0 {
 			return errors.New("it has no address")
 		}
 		return err
 	})
-	return imported.Spec.IPs[0], gateway, sidecar
+	return imported.Spec.IPs[0]
 }
 
 // profile starts to save a profile of this build's control plane, if -profiles is set. It may be called before the control plane runs.

@@ -9,7 +9,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 )
 
-const nodes, perNamespace, podsPerService = 30, 20, 5
+const nodes, perNamespace, podsPerService, firstExport = 30, 20, 5, 3
 
 // pod is a pod of the Deployment app, whose service account has the same name.
 type pod struct {
@@ -144,7 +144,7 @@ func (c *cluster) fill(b *testing.B, n int) {
 			c.store(b, append(c.objects(database(s.namespace, i/perNamespace, 3)), namespace(s.namespace))...)
 		}
 		all := c.objects(s)
-		if i%10 == 3 {
+		if i%10 == firstExport {
 			all = append(all, s.export())
 		}
 		if i%5 == 0 {
