@@ -58,5 +58,10 @@ func saveMemory(ctx context.Context) {
 		metrics.Read(sample)
 		return sample[0].Value.Uint64()
 	}
-	paceCollector(ctx, allocated, debug.SetGCPercent)
+	paceCollector(ctx, allocated, func(percent int) int {
+		if percent == quietGrowth {
+			defer debug.FreeOSMemory() // the runtime would take minutes to return what the busy time has left
+		}
+		return debug.SetGCPercent(percent)
+	})
 }

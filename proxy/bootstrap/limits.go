@@ -89,19 +89,28 @@ func overload(kind mesh.ProxyKind, connections, memory uint64) *overloadv3.Overl
 		ConfigType: &overloadv3.ResourceMonitor_TypedConfig{TypedConfig: pack(
 			&downstreamv3.DownstreamConnectionsConfig{MaxActiveDownstreamConnections: int64(connections)})},
 	}}}
-	if kind != mesh.Ingress {
-		return m
-	}
-	const heap = "envoy.resource_monitors.fixed_heap"
-	m.ResourceMonitors = append(m.ResourceMonitors, &overloadv3.ResourceMonitor{
-		Name: heap, ConfigType: &overloadv3.ResourceMonitor_TypedConfig{TypedConfig: pack(&heapv3.FixedHeapConfig{MaxHeapSizeBytes: heapLimit(memory)})},
-	})
-	for _, what := range []string{"connections", "requests"} { // each request of an open connection may buffer a stream window
-		m.Actions = append(m.Actions, &overloadv3.OverloadAction{Name: "envoy.overload_actions.stop_accepting_" + what, Triggers: []*overloadv3.Trigger{{
-			Name: heap, TriggerOneof: &overloadv3.Trigger_Threshold{Threshold: &overloadv3.ThresholdTrigger{Value: 1}},
-		}}})
+	switch kind {
+	case mesh.Ingress: // each request of an open connection may buffer a stream window
+		watchHeap(m, heapLimit(memory), 1, "stop_accepting_connections", "stop_accepting_requests")
+	case mesh.Sidecar:
+		// This action is always on, and returns free pages every 10 s. Envoy would keep up to 100 MiB of what a burst or a
+		// configuration dump has needed. The allocator's own thread for that delays Envoy's exit by up to a second.
+		watchHeap(m, ingressHeap, 0, "shrink_heap")
 	}
 	return m
+}
+
+// watchHeap adds overload actions that start at a share of a heap size.
+func watchHeap(m *overloadv3.OverloadManager, size uint64, share float64, actions ...string) {
+	const heap = "envoy.resource_monitors.fixed_heap"
+	m.ResourceMonitors = append(m.ResourceMonitors, &overloadv3.ResourceMonitor{
+		Name: heap, ConfigType: &overloadv3.ResourceMonitor_TypedConfig{TypedConfig: pack(&heapv3.FixedHeapConfig{MaxHeapSizeBytes: size})},
+	})
+	for _, action := range actions {
+		m.Actions = append(m.Actions, &overloadv3.OverloadAction{Name: "envoy.overload_actions." + action, Triggers: []*overloadv3.Trigger{{
+			Name: heap, TriggerOneof: &overloadv3.Trigger_Threshold{Threshold: &overloadv3.ThresholdTrigger{Value: share}},
+		}}})
+	}
 }
 
 // runtime has what the configuration over ADS cannot say. Envoy's limit of 100 instructions a regular expression is raised:

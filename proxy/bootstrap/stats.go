@@ -24,7 +24,7 @@ var (
 		`listener\..*\.downstream_(global_cx_overflow|pre_cx_(active|timeout))`,
 		`listener\..*\.ssl\.(handshake|connection_error|fail_verify_[a-z_]+)`,
 		`tcp\..*\.downstream_cx_(total|no_route|[rt]x_bytes_total)`,
-		`overload\..*`,
+		`overload\.(refresh_|envoy\.(resource_monitors\.|overload_actions\.stop_)).*`, // shrink_heap is no sign of overload
 	}
 	// callers are those that call services themselves: sidecars and ingress gateways.
 	callers = []string{
