@@ -10,7 +10,8 @@ import (
 	"isthmus.dev/isthmus/xds"
 )
 
-// gatewayAttempts does not depend on a member's addresses, because Envoy closes the connections of a filter chain that changes.
+// gatewayAttempts limits the connection attempts to a member, one for each address. Agents after 0.5.0 always use the limit.
+// Any change to an egress listener closes running proxies' connections to that member, with their requests.
 const gatewayAttempts = 3
 
 // egress adds, for every other member with a gateway, the internal listener that slots connect to and the cluster of
@@ -20,16 +21,16 @@ func (v *view) egress(out Resources) {
 		if m.Name == v.self || len(m.Gateways) == 0 {
 			continue
 		}
-		out.add(xds.ListenerType, EgressName(m.Name), egressListener(m.Name))
+		out.add(xds.ListenerType, EgressName(m.Name), egressListener(m.Name, min(len(m.Gateways), gatewayAttempts)))
 		out.add(xds.ClusterType, GatewayClusterName(m.Name), gateways(m))
 		out.add(xds.EndpointType, GatewayClusterName(m.Name), gatewayEndpoints(m))
 	}
 	v.bridges(out)
 }
 
-func egressListener(to mesh.ClusterName) *listenerv3.Listener {
+func egressListener(to mesh.ClusterName, attempts int) *listenerv3.Listener {
 	proxy := tcpTo(EgressName(to), GatewayClusterName(to))
-	proxy.MaxConnectAttempts = u32(gatewayAttempts)
+	proxy.MaxConnectAttempts = u32(uint32(attempts))
 	return &listenerv3.Listener{
 		Name:              EgressName(to),
 		ListenerSpecifier: &listenerv3.Listener_InternalListener{InternalListener: &listenerv3.Listener_InternalListenerConfig{}},

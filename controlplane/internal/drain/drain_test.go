@@ -10,6 +10,7 @@ import (
 	"testing"
 
 	listenerv3 "github.com/envoyproxy/go-control-plane/envoy/config/listener/v3"
+	tcpproxyv3 "github.com/envoyproxy/go-control-plane/envoy/extensions/filters/network/tcp_proxy/v3"
 	"github.com/google/go-cmp/cmp"
 	"google.golang.org/protobuf/proto"
 
@@ -94,6 +95,15 @@ func keepsChains(t *testing.T, before, after xds.State) bool {
 		a, b := &listenerv3.Listener{}, &listenerv3.Listener{}
 		if r.Body.UnmarshalTo(a) != nil || ok && next.Body.UnmarshalTo(b) != nil {
 			t.Fatalf("listener %s cannot be decoded", r.Name)
+		}
+		if ok && strings.HasPrefix(r.Name, translate.EgressName("")) { // the agent sets the number of connection attempts
+			for _, l := range []*listenerv3.Listener{a, b} {
+				filter, proxy := l.FilterChains[0].Filters[0].GetTypedConfig(), &tcpproxyv3.TcpProxy{}
+				err := filter.UnmarshalTo(proxy)
+				if proxy.MaxConnectAttempts = nil; err != nil || filter.MarshalFrom(proxy) != nil {
+					t.Fatalf("listener %s has no TCP proxy", r.Name)
+				}
+			}
 		}
 		old, kept := append(a.FilterChains, a.DefaultFilterChain), append(b.FilterChains, b.DefaultFilterChain)
 		a.FilterChains, a.DefaultFilterChain, a.FilterChainMatcher = b.FilterChains, b.DefaultFilterChain, b.FilterChainMatcher

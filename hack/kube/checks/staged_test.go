@@ -96,7 +96,7 @@ func TestStagedUpgrade(t *testing.T) {
 	at("rotated", func() {
 		noneFailed(t, loads)
 		t.Run("pinned_sidecar_fails_closed", func(t *testing.T) {
-			east.apply(t, system, stagedSettings)
+			east.applyGateways(t, system, stagedSettings)
 			defer east.kubectl(t, "-n", system, "delete", "meshsettings", "default")
 			east.startProbe(t)
 			east.probeGets(t, "http://"+east.Name+"/", "200")

@@ -58,6 +58,7 @@ func TestRewritesUnderstandTheTranslator(t *testing.T) {
 		{"deadport closes an inbound port", closesDeadPort},
 		{"dualstack removes a gateway without a route", removesUnroutedGateway},
 		{"gatewayports splits the listener", splitsGateway},
+		{"attempts do not follow the addresses", fixesAttempts},
 		{"parking finds the tunnels", findsTunnels},
 		{"keepalive stays as it was opened", holdsKeepalive},
 		{"gatewaysecrets withholds a certificate without a key", withholdsKeyless},
@@ -76,6 +77,18 @@ func TestRewritesUnderstandTheTranslator(t *testing.T) {
 	}
 	if len(unchecked) > 0 {
 		t.Errorf("the rewrites %q have no step in this test", unchecked)
+	}
+}
+
+func fixesAttempts(t *testing.T, s *sidecar) {
+	var attempts []uint32
+	for _, m := range everywhere[*tcpproxyv3.TcpProxy](s.served, xds.ListenerType) {
+		if strings.HasPrefix(m.StatPrefix, "egress_") {
+			attempts = append(attempts, m.GetMaxConnectAttempts().GetValue())
+		}
+	}
+	if !slices.Equal(slices.Compact(attempts), []uint32{3}) {
+		t.Errorf("the listeners for other members make %v attempts, want 3 each", attempts)
 	}
 }
 

@@ -43,6 +43,8 @@ func (p *publisher) rewrites() []namedRewrite {
 		{"ports", newRelocator(p.cfg.PortOffset)},
 		// Gives each port of an east-west gateway its own listener.
 		{"gatewayports", splitGateway(p.cfg.Kind)},
+		// Keeps the listener for a member unchanged when that gains an address.
+		{"attempts", steps{{Each: rewrite.Funcs{xds.ListenerType: fixAttempts}}}},
 		// Opens a gateway's ports over IPv6, and removes gateway addresses without a route, so that Suspects does not probe them.
 		{"dualstack", p.cfg.Families},
 		// Leads a hub's parked connections to the agent.
