@@ -26,11 +26,12 @@ spec: {selector: {app: reviews}, ports: [{name: http, port: 80, targetPort: 8080
 	return strings.TrimSpace(c.kubectl(t, "-n", "shop", "get", "service", name, "-o", "jsonpath={.spec.clusterIP}"))
 }
 
-// loadedOnDemand sends a sidecar's first request to a Service by its name, and to another by its cluster IP. Only mTLS shows the
-// client's identity to the server.
+// loadedOnDemand sends a sidecar's first request to a Service by its name, to another by its cluster IP, and to a pod of a
+// headless one by its address. Only mTLS shows the client's identity to the server.
 func loadedOnDemand(t *testing.T, c *cluster) {
 	c.unusedService(t, "by-name")
-	for _, host := range []string{"by-name", c.unusedService(t, "by-address")} {
+	member := strings.TrimSpace(c.kubectl(t, "-n", "shop", "get", "pod", "db-0", "-o", "jsonpath={.status.podIP}")) + ":8080"
+	for _, host := range []string{"by-name", c.unusedService(t, "by-address"), member} {
 		if out, err := c.exec(t, spdyStreams, "shop", "tools/tools", "", "curl", "-sSf", "-m", "20", "http://"+host+"/"); err != nil || !strings.Contains(out, "/ns/shop/sa/default") {
 			t.Errorf("the first request to %s: %s %v", host, out, err)
 		}
