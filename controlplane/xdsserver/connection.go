@@ -21,22 +21,27 @@ type connection struct {
 	demand    demand
 	selection *build.Selection // never nil, and never changed
 	selected  bool             // false while it waits for its first configuration
+	concerned bool             // whether a step has woken it
 	takesAll  bool
 	poll      *time.Timer // runs while a host is held
 	course    *course
 	rejected  *quarantine.Quarantine
 }
 
+// begin precedes each check of the client's identity, and the call of state that follows, so that no later step goes unnoticed.
+func (c *connection) begin() {
+	c.streams.watchAll(c.waker)
+	c.concerned = c.waker.concerned.Swap(false)
+}
+
 // state is stream.Source.State.
 func (c *connection) state() (state xds.State, ok bool) {
-	c.waker.resting.Store(nil) // before the plan is read, so that any later one wakes the stream
-	concerned := c.waker.concerned.Swap(false)
 	plan := c.plan.Load()
 	if plan == nil || !plan.Serves() || !c.demand.started {
 		return xds.State{}, false
 	}
 	c.greet()
-	if c.selected && concerned {
+	if c.selected && c.concerned {
 		c.course.changed(c.cfg.Now())
 	}
 	c.selected = true
@@ -61,7 +66,7 @@ func (c *connection) state() (state xds.State, ok bool) {
 	}
 	c.recordHosts(c.id, c.proxy, c.number, selection, held)
 	if c.poll == nil && c.rejected.Idle() {
-		c.waker.resting.Store(&resting{c.selection, c.cfg.Now()})
+		c.streams.rest(c.waker, c.selection, c.cfg.Now())
 	}
 	return state, !c.selection.Incomplete()
 }

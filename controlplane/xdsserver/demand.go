@@ -13,7 +13,6 @@ import (
 	"isthmus.dev/isthmus/controlplane/translate"
 	"isthmus.dev/isthmus/controlplane/translate/build"
 	"isthmus.dev/isthmus/internal/hostindex"
-	"isthmus.dev/isthmus/internal/shallow"
 	"isthmus.dev/isthmus/mesh"
 	"isthmus.dev/isthmus/mesh/traffic"
 	"isthmus.dev/isthmus/xds"
@@ -165,7 +164,7 @@ func (d *demand) selected(s build.Selection) {
 		}
 		next.Keys[string(host)] = false
 	}
-	if !shallow.Equal(next, *d.current) {
+	if next.Guarded != d.current.Guarded || next.AllHeadless != d.current.AllHeadless || len(next.Keys) != len(d.current.Keys) {
 		d.current = new(next)
 	}
 }

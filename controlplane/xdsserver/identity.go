@@ -16,8 +16,8 @@ import (
 // Client is who is at the other end of a stream.
 type Client struct {
 	ID mesh.ProxyID
-	// Still is asked after each new plan, for this cluster may have got another name; its error ends the stream.
-	// It may be called concurrently.
+	// Still is called before each new configuration, and when the cluster's identity or the proxy's workload changes. Its error
+	// ends the stream.
 	Still func() error
 }
 

@@ -137,7 +137,7 @@ func New(cfg Config) (*Server, error) {
 	if cfg.Now == nil {
 		cfg.Now = time.Now
 	}
-	return &Server{cfg: cfg, proxies: map[mesh.ProxyID]*proxy{}, users: map[mesh.Host]int{}, streams: streams{open: map[*waker]bool{}}}, nil
+	return &Server{cfg: cfg, proxies: map[mesh.ProxyID]*proxy{}, users: map[mesh.Host]int{}, streams: newStreams()}, nil
 }
 
 const (
@@ -183,9 +183,9 @@ func (s *Server) Run(ctx context.Context) error {
 			plan, most = next, few
 			done := plan.Behind() == 0
 			now := s.cfg.Now()
-			wake := news || done || now.Sub(told) >= pace
-			s.streams.notify(plan.Concerns(before), now, wake)
-			if wake {
+			s.streams.mark(before, plan, now)
+			if news || done || now.Sub(told) >= pace {
+				s.streams.wakeMarked()
 				told = now
 			}
 			if done {
@@ -238,7 +238,7 @@ func (s *Server) DeltaAggregatedResources(client stream.ServerStream) error {
 	var rejected quarantine.Quarantine
 	// A proxy that returns with the current configuration gets no response. The headers tell it that it is served.
 	greet := sync.OnceFunc(func() { _ = client.SendHeader(nil) }) // Serve notices a broken stream
-	c := &connection{Server: s, id: id, proxy: p, number: number, waker: s.streams.add(who), greet: greet, course: &course, rejected: &rejected}
+	c := &connection{Server: s, id: id, proxy: p, number: number, waker: s.streams.add(id), greet: greet, course: &course, rejected: &rejected}
 	c.selection = &build.Selection{}
 	c.demand.inherit = func() []mesh.Host { return s.inherit(p) }
 	defer c.close()
@@ -246,6 +246,7 @@ func (s *Server) DeltaAggregatedResources(client stream.ServerStream) error {
 		State:   c.state,
 		Rewrite: c.demand.request, Outdated: func() bool { return c.demand.takeOutdated() || rejected.TakeOutdated() },
 		Allowed: func() error {
+			c.begin()
 			if err := who.Still(); err != nil {
 				return status.Errorf(codes.Unauthenticated, "%s/%s is no longer a proxy of this cluster; restart it to get a new identity: %v", id.Namespace, id.Instance, err)
 			}

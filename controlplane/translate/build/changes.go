@@ -2,6 +2,7 @@ package build
 
 import (
 	"iter"
+	"maps"
 	"slices"
 	"strings"
 
@@ -16,14 +17,14 @@ var (
 	quietInSnapshot = strings.Fields(`AddressOwners Admissions Aliases AllocatedVIPs Backends ClusterSetIPs Delegators EdgePorts Edges
 		Endpoints Findings Fronts GatewayAPI Gateways Global Granted Imports Keys Lingering Machines Objects Originating Owners Placements
 		Rejected Remote Rules Senders Services StrictExports VIPs Zones`)
-	quietInPlan = strings.Fields("behind edge labelled later layers lazy placed referrers unplaced work")
+	quietInPlan = strings.Fields("behind edge gateway labelled later layers lazy placed referrers unplaced work")
 )
 
 // changes is what differs between two plans, in the terms by which proxies depend on it.
 type changes struct {
 	after *Plan
 	// all is set if a field has changed that is neither quiet nor followed here.
-	all, gateway, machines bool
+	all, machines bool
 
 	hosts      map[mesh.Host]bool
 	forms      []*built                   // of those hosts, before and after
@@ -36,7 +37,8 @@ type changes struct {
 
 // Concerns returns a function that reports whether [Plan.Select] may give a proxy something else under p than under before, for the
 // same demand. The Selection must be from before, or from an earlier plan since which no step has concerned the proxy.
-func (p Plan) Concerns(before Plan) func(mesh.ProxyID, *Selection) bool {
+// Only the proxies that have one of the topics among their [Selection.Topics] can be concerned.
+func (p Plan) Concerns(before Plan) (topics []string, concerns func(mesh.ProxyID, *Selection) bool) {
 	c := &changes{
 		after: &p, all: !p.Serves() || !before.Serves(),
 		hosts: map[mesh.Host]bool{}, services: map[mesh.ServiceName]bool{}, workloads: map[mesh.WorkloadName]bool{},
@@ -55,8 +57,6 @@ func (p Plan) Concerns(before Plan) func(mesh.ProxyID, *Selection) bool {
 			c.compareIndexes(before.index, p.index)
 		case "rewritten":
 			insert(c.services, pmap.Diff(before.rewritten, p.rewritten))
-		case "gateway":
-			c.gateway = true
 		case "serviceRecords":
 			others := before.serviceRecords
 			others.machines = p.serviceRecords.machines
@@ -65,7 +65,57 @@ func (p Plan) Concerns(before Plan) func(mesh.ProxyID, *Selection) bool {
 			c.all = !slices.Contains(quietInPlan, field)
 		}
 	}
-	return c.concern
+	return c.topics(), c.concern
+}
+
+// The other topics are hosts, addresses, namespaces and workloads.
+const (
+	everyStep  = "/step"
+	everyProxy = "/proxy"
+)
+
+func (c *changes) topics() []string {
+	topics := slices.AppendSeq([]string{everyStep}, maps.Keys(c.namespaces))
+	if c.all || slices.ContainsFunc(topics, c.after.seen.IsRoot) {
+		return []string{everyStep, everyProxy}
+	}
+	for name := range c.hosts {
+		topics = append(topics, string(name))
+	}
+	for name := range c.services {
+		topics = append(topics, string(name.LocalHost()))
+	}
+	for name := range c.workloads {
+		topics = append(topics, name.String())
+	}
+	return slices.AppendSeq(topics, maps.Keys(c.addresses))
+}
+
+// Topics returns the keys under which [Plan.Concerns] finds the proxy, sorted. The caller must not change the result.
+func (s Selection) Topics() []string {
+	if s.topics == nil || s.takesAll {
+		return []string{everyStep}
+	}
+	return s.topics
+}
+
+// listTopics returns those of a sidecar that loads on demand, or nil if it may depend on any host.
+func (s *Selection) listTopics(id mesh.ProxyID) []string {
+	if s.from.scope.PreloadsAny() || s.own.workload != nil && s.own.workload.Machine {
+		return nil
+	}
+	topics := append(mesh.NamespacesOf(id.Namespace), everyProxy, id.Workload().String())
+	topics = slices.AppendSeq(topics, maps.Keys(s.from.demand.Keys))
+	for name := range s.parts {
+		topics = append(topics, string(name))
+	}
+	if s.own.serving != nil {
+		for _, service := range s.own.serving.Services {
+			topics = append(topics, string(service.Name.LocalHost()))
+		}
+	}
+	slices.Sort(topics)
+	return slices.Compact(topics)
 }
 
 func insert[K comparable](set map[K]bool, keys iter.Seq[K]) {
@@ -126,11 +176,9 @@ func (c *changes) compareIndexes(a, b index) {
 
 func (c *changes) concern(id mesh.ProxyID, s *Selection) bool {
 	switch {
-	case c.all:
+	case c.all || id.Kind != mesh.Sidecar:
 		return true
-	case id.Kind == mesh.EastWest:
-		return c.gateway
-	case id.Kind != mesh.Sidecar || s.takesAll && (s.waits || s.from.demand != nil): // the latter is still switching to every host
+	case s.takesAll && (s.waits || s.from.demand != nil): // it is still switching to every host
 		return true
 	case c.workloads[id.Workload()] || c.concernServer(&s.own),
 		slices.ContainsFunc(s.headless, func(h mesh.Host) bool { return c.hosts[h] }):

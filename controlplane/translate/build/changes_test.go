@@ -34,9 +34,10 @@ func advance(p Plan, s *world.Snapshot, proxies []*restingProxy) (next Plan, wok
 	for !p.Of(s) || p.Behind() > 0 {
 		before := p
 		p = p.Advance(s, 2)
-		concerns := p.Concerns(before)
+		topics, concerns := p.Concerns(before)
 		for _, r := range proxies {
-			if concerns(r.id, &r.selection) {
+			found := slices.ContainsFunc(r.selection.Topics(), func(topic string) bool { return slices.Contains(topics, topic) })
+			if found && concerns(r.id, &r.selection) {
 				r.wake(p)
 				woken++
 			}
@@ -91,7 +92,7 @@ func TestChangeWakesOnlyItsUsers(t *testing.T) {
 		state := world.Folded{}.Apply(large(services)...).Apply(scope("ns4", "own", own))
 		plan := From(state.Snapshot(), options)
 		// Each service has one proxy, which calls the next service. Those of ns4 have their whole namespace instead.
-		proxies := []*restingProxy{{id: mesh.ProxyID{Kind: mesh.EastWest}}}
+		var proxies []*restingProxy
 		for i := range services {
 			id := mesh.ProxyID{Kind: mesh.Sidecar, Namespace: fmt.Sprintf("ns%d", i%5), Instance: fmt.Sprintf("s%d-0", i)}
 			proxies = append(proxies, &restingProxy{id: id, demand: demandOf(fmt.Sprintf("s%d.ns%d.svc.cluster.local", i+1, (i+1)%5))})
@@ -131,7 +132,7 @@ func TestChangeWakesOnlyItsUsers(t *testing.T) {
 // A field that is in no list is safe, but each of its changes costs as much as the whole mesh.
 func TestEveryFieldOfSnapshotIsClassified(t *testing.T) {
 	everyHost := []string{"Lax", "Mesh", "Ready", "Scopes", "Unguarded", "Upgraded"}
-	everyProxy := []string{"Credentials", "Dialled", "Drained", "Entries", "GatewayAccounts", "Identity", "Reports", "Secrets", "Trust"}
+	wakeAll := []string{"Credentials", "Dialled", "Drained", "Entries", "GatewayAccounts", "Identity", "Reports", "Secrets", "Trust"}
 	var fields []string
 	for f := range reflect.TypeFor[world.Snapshot]().Fields() {
 		fields = append(fields, f.Name)
@@ -139,7 +140,7 @@ func TestEveryFieldOfSnapshotIsClassified(t *testing.T) {
 	slices.Sort(fields)
 	for file, listed := range map[string][]string{
 		"tracking.go": slices.Concat(everyHost, markedByKey, unreadByHosts),
-		"changes.go":  slices.Concat(everyHost, everyProxy, quietInSnapshot, []string{"Access", "Serving", "Workloads"}),
+		"changes.go":  slices.Concat(everyHost, wakeAll, quietInSnapshot, []string{"Access", "Serving", "Workloads"}),
 	} {
 		if diff := cmp.Diff(fields, slices.Sorted(slices.Values(listed))); diff != "" {
 			t.Errorf("list a field that changes rarely in this test, and follow or exempt any other in %s: -fields +listed\n%s", file, diff)

@@ -48,6 +48,7 @@ type Selection struct {
 	loaded, used []mesh.Host
 	members      calledMembers
 
+	topics   []string
 	headless []mesh.Host
 	catchAll selectedCatchAll
 }
@@ -119,6 +120,9 @@ func (p Plan) Select(id mesh.ProxyID, demand *Demand, had Selection) (xds.State,
 		s.reselect(p, had)
 	} else {
 		s.renewEndpoints(p)
+	}
+	if reselected || own.serving != had.own.serving {
+		s.topics = s.listTopics(id)
 	}
 	s.selectMembers(p, reselected)
 	catchAll := p.selectCatchAll(&s, id.Namespace, demand, true)
