@@ -8,8 +8,10 @@ import (
 
 	adminpb "isthmus.dev/isthmus/api/admin"
 	"isthmus.dev/isthmus/controlplane/past"
+	"isthmus.dev/isthmus/controlplane/world"
 	"isthmus.dev/isthmus/federation/peers"
 	"isthmus.dev/isthmus/internal/backoff"
+	"isthmus.dev/isthmus/internal/pmap"
 	"isthmus.dev/isthmus/mesh"
 )
 
@@ -23,6 +25,10 @@ type Recorder struct {
 	Proxies        func() []*adminpb.Proxy
 	ProxiesChanged func(context.Context) <-chan struct{}
 	History        *past.History
+
+	// Owned by Run: the last result of proxyList, and its state. listedIn is nil if the list may be outdated.
+	listed   []byte
+	listedIn *world.Snapshot
 }
 
 // Run keeps how it is until ctx ends, whenever something has changed: once a second, for people ask about seconds.
@@ -36,8 +42,13 @@ func (r *Recorder) Run(ctx context.Context) error {
 			return nil
 		case <-state:
 		case <-proxies:
+			r.listedIn = nil
 		case <-peers:
 		case <-tick.C:
+			r.listedIn = nil
+		}
+		if len(proxies) > 0 { // select has chosen another case
+			r.listedIn = nil
 		}
 		if m := r.known(ctx); m.Snapshot.Ready {
 			r.History.Add(m)
@@ -52,11 +63,7 @@ func (r *Recorder) known(ctx context.Context) past.Moment {
 	if trust := r.Federation.membership.Trust(); trust != nil {
 		m.Clusters = encoded(r.Federation.clusters(trust, r.Federation.heard()))
 	}
-	standing := &adminpb.ProxyStatusResponse{}
-	for _, p := range r.Proxies() {
-		standing.Proxies = append(standing.Proxies, &adminpb.Proxy{Instance: p.GetInstance(), Kind: p.GetKind(), Version: p.GetVersion(), Connected: p.GetConnected(), Nack: p.GetNack()})
-	}
-	m.Proxies = encoded(standing)
+	m.Proxies = r.proxyList(m.Snapshot)
 	if t, err := (Trust{r.Federation.Peers}).TrustStatus(ctx, nil); err == nil { // else this cluster is in no federation
 		for _, c := range t.GetClusters() {
 			c.ReportedSecondsAgo = min(c.GetReportedSecondsAgo(), 0)
@@ -70,6 +77,25 @@ func (r *Recorder) known(ctx context.Context) past.Moment {
 		m.Trust = encoded(t)
 	}
 	return m
+}
+
+// proxyList visits every proxy, unless only the state has changed, and has the same workloads.
+func (r *Recorder) proxyList(s *world.Snapshot) []byte {
+	current := r.listedIn != nil
+	if current {
+		for name := range pmap.Diff(r.listedIn.Workloads, s.Workloads) {
+			current = current && r.listedIn.Workloads.At(name) != nil && s.Workloads.At(name) != nil
+		}
+	}
+	if !current {
+		standing := &adminpb.ProxyStatusResponse{}
+		for _, p := range r.Proxies() {
+			standing.Proxies = append(standing.Proxies, &adminpb.Proxy{Instance: p.GetInstance(), Kind: p.GetKind(), Version: p.GetVersion(), Connected: p.GetConnected(), Nack: p.GetNack()})
+		}
+		r.listed = encoded(standing)
+	}
+	r.listedIn = s
+	return r.listed
 }
 
 // heard returns the verdicts on the other members.
