@@ -74,7 +74,7 @@ func (t trial) memory() {
 			time.Sleep(30 * time.Millisecond)
 		}
 	}
-	sidecars[1].family().settle(t.B, 12*time.Second)
+	sidecars[1].family().settle(t.B, 30*time.Second) // for the agents to return freed memory
 	for k, n := range counts {
 		of := sidecars[k].family()
 		both, agent := of.mib(t.B, "RssAnon"), of[:1].mib(t.B, "RssAnon")
