@@ -122,7 +122,7 @@ func (f *fleet) grow(n int) {
 		})
 	}
 	f.awaitAll("each proxy has the routes of its hosts", func(p *simulated) bool { return len(p.unrouted) == 0 })
-	f.meter = newMeter(f.B, f.plane, 400*time.Millisecond, min(*changes, 12))
+	f.meter = newMeter(f.B, f.plane, 400*time.Millisecond, 13)
 	f.record(f.plane.mib(f.B, "RssAnon"), "idle: %d Services, %d proxies: private MiB", f.east.services, n)
 }
 
