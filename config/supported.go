@@ -47,7 +47,7 @@ var serviceFields = fieldTable([]field{
 	{path: "spec.externalTrafficPolicy", values: []string{"Cluster", "Local"}, standard: "Cluster", note: outside, test: "config testdata/kubectl.txtar"},
 	{path: "spec.allocateLoadBalancerNodePorts", standard: "true", note: outside, test: "config testdata/kubectl.txtar"},
 	{path: "spec.healthCheckNodePort", note: outside, test: "config testdata/kubectl.txtar"},
-	{path: "spec.publishNotReadyAddresses", values: []string{"false"}, standard: "false", test: "config testdata/kubectl.txtar"},
+	{path: "spec.publishNotReadyAddresses", values: []string{"false"}, standard: "false", note: "On Kubernetes also `true`: unready pods have DNS records and get traffic, but are listed as unready.", test: "config testdata/kubectl.txtar"},
 	{path: "spec.ipFamilyPolicy", values: []string{"SingleStack", "PreferDualStack"}, standard: "SingleStack", note: "On Kubernetes, any value is accepted. The mesh uses only the IPv4 address.", test: "config testdata/kubectl.txtar"},
 	{path: "spec.ipFamilies", values: []string{"IPv4"}, note: "On Kubernetes, a Service with two families is in the mesh with its IPv4 address, in either order.", test: "config testdata/kubectl.txtar"},
 })

@@ -63,6 +63,8 @@ type Listed struct {
 	Ports map[string]uint32
 	Zone  string
 	Ready bool
+	// Unready is set if Ready is true only because the Service has publishNotReadyAddresses.
+	Unready bool `json:",omitempty"`
 	// Terminating is set for an endpoint that is shutting down but still serves.
 	Terminating bool
 	// Hostname and Node are those of the EndpointSlice, or empty.

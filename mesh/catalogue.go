@@ -111,6 +111,8 @@ type Slot struct {
 	Failed uint32 `json:",omitempty"`
 	// Starting counts the pods that have not been ready yet. Exporters of 0.4.0 and earlier report none.
 	Starting uint32 `json:",omitempty"`
+	// Unready counts the Healthy pods that have [Workload.Unready]. Exporters of 0.5.0 and earlier report none.
+	Unready uint32 `json:",omitempty"`
 	// Down are the ports of the service, by number and sorted, on which no pod behind the slot answers though it is
 	// healthy: clients of that port leave the slot out.
 	Down []uint32

@@ -179,6 +179,8 @@ type Workload struct {
 	Down []uint32
 	// Failed is set if the instance has been ready, is not now, and is not being deleted. Not stored either.
 	Failed bool `json:",omitempty"`
+	// Unready is [Listed.Unready], in [Backends.Instances]. It affects reports, and never routing.
+	Unready bool `json:",omitempty"`
 	// Terminating is set for a pod that is being deleted.
 	Terminating bool `json:",omitempty"`
 }

@@ -99,6 +99,8 @@ type PodRecord struct {
 	// Ports are where the pod listens, in the order of the Service's TCP ports; 0 for a port that it does not serve.
 	Ports []uint32
 	Ready bool
+	// Unready is that of [Workload].
+	Unready bool `json:",omitempty"`
 	// Edge is set if the pod has no sidecar, so that the edge proxy serves it.
 	Edge bool
 }

@@ -4717,7 +4717,9 @@ type ExplainShare struct {
 	Predicted float64                `protobuf:"fixed64,5,opt,name=predicted,proto3" json:"predicted,omitempty"` // 0..1
 	Endpoints []*ExplainEndpoint     `protobuf:"bytes,6,rep,name=endpoints,proto3" json:"endpoints,omitempty"`
 	// What of the caller's calls that the same rule took in the last minute went there, 0..1. Not set: there were none, or it is not known.
-	Measured      *float64 `protobuf:"fixed64,7,opt,name=measured,proto3,oneof" json:"measured,omitempty"`
+	Measured *float64 `protobuf:"fixed64,7,opt,name=measured,proto3,oneof" json:"measured,omitempty"`
+	// The client chooses the pod of a headless Service. predicted is then only the share of DNS records.
+	Chosen        bool `protobuf:"varint,8,opt,name=chosen,proto3" json:"chosen,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -4799,6 +4801,13 @@ func (x *ExplainShare) GetMeasured() float64 {
 		return *x.Measured
 	}
 	return 0
+}
+
+func (x *ExplainShare) GetChosen() bool {
+	if x != nil {
+		return x.Chosen
+	}
+	return false
 }
 
 type ExplainEndpoint struct {
@@ -6224,7 +6233,7 @@ const file_api_admin_admin_proto_rawDesc = "" +
 	"\brejected\x18\b \x03(\v2!.isthmus.admin.v1.ExplainRejectedR\brejected\"A\n" +
 	"\x0fExplainRejected\x12\x16\n" +
 	"\x06object\x18\x01 \x01(\tR\x06object\x12\x16\n" +
-	"\x06reason\x18\x02 \x01(\tR\x06reason\"\xf5\x01\n" +
+	"\x06reason\x18\x02 \x01(\tR\x06reason\"\x8d\x02\n" +
 	"\fExplainShare\x12\x18\n" +
 	"\acluster\x18\x01 \x01(\tR\acluster\x12\x12\n" +
 	"\x04zone\x18\x02 \x01(\tR\x04zone\x12\x16\n" +
@@ -6232,7 +6241,8 @@ const file_api_admin_admin_proto_rawDesc = "" +
 	"\x04host\x18\x04 \x01(\tR\x04host\x12\x1c\n" +
 	"\tpredicted\x18\x05 \x01(\x01R\tpredicted\x12?\n" +
 	"\tendpoints\x18\x06 \x03(\v2!.isthmus.admin.v1.ExplainEndpointR\tendpoints\x12\x1f\n" +
-	"\bmeasured\x18\a \x01(\x01H\x00R\bmeasured\x88\x01\x01B\v\n" +
+	"\bmeasured\x18\a \x01(\x01H\x00R\bmeasured\x88\x01\x01\x12\x16\n" +
+	"\x06chosen\x18\b \x01(\bR\x06chosenB\v\n" +
 	"\t_measured\"\xa3\x01\n" +
 	"\x0fExplainEndpoint\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x18\n" +

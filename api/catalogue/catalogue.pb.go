@@ -485,6 +485,7 @@ type Pod struct {
 	Ports         []uint32               `protobuf:"varint,3,rep,packed,name=ports,proto3" json:"ports,omitempty"` // where it listens, in the order of Service.ports; 0: not served
 	Ready         bool                   `protobuf:"varint,4,opt,name=ready,proto3" json:"ready,omitempty"`
 	Edge          bool                   `protobuf:"varint,5,opt,name=edge,proto3" json:"edge,omitempty"`
+	Unready       bool                   `protobuf:"varint,6,opt,name=unready,proto3" json:"unready,omitempty"` // ready is set only because of publishNotReadyAddresses
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -550,6 +551,13 @@ func (x *Pod) GetReady() bool {
 func (x *Pod) GetEdge() bool {
 	if x != nil {
 		return x.Edge
+	}
+	return false
+}
+
+func (x *Pod) GetUnready() bool {
+	if x != nil {
+		return x.Unready
 	}
 	return false
 }
@@ -649,7 +657,9 @@ type Slot struct {
 	// The healthy pods of a slot that has several pods. Earlier releases neither send nor read them.
 	Parts []*SlotPart `protobuf:"bytes,10,rep,name=parts,proto3" json:"parts,omitempty"`
 	// Pods that have not been ready yet, and are not being deleted.
-	Starting      uint32 `protobuf:"varint,11,opt,name=starting,proto3" json:"starting,omitempty"`
+	Starting uint32 `protobuf:"varint,11,opt,name=starting,proto3" json:"starting,omitempty"`
+	// Pods that count as healthy only because of publishNotReadyAddresses.
+	Unready       uint32 `protobuf:"varint,12,opt,name=unready,proto3" json:"unready,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -757,6 +767,13 @@ func (x *Slot) GetParts() []*SlotPart {
 func (x *Slot) GetStarting() uint32 {
 	if x != nil {
 		return x.Starting
+	}
+	return 0
+}
+
+func (x *Slot) GetUnready() uint32 {
+	if x != nil {
+		return x.Unready
 	}
 	return 0
 }
@@ -2678,19 +2695,20 @@ const file_api_catalogue_catalogue_proto_rawDesc = "" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x16\n" +
 	"\x06number\x18\x02 \x01(\rR\x06number\x12\x1c\n" +
 	"\ttransport\x18\x03 \x01(\tR\ttransport\x12!\n" +
-	"\fapp_protocol\x18\x04 \x01(\tR\vappProtocol\"{\n" +
+	"\fapp_protocol\x18\x04 \x01(\tR\vappProtocol\"\x95\x01\n" +
 	"\x03Pod\x12\x1a\n" +
 	"\bhostname\x18\x01 \x01(\tR\bhostname\x12\x18\n" +
 	"\aaddress\x18\x02 \x01(\fR\aaddress\x12\x14\n" +
 	"\x05ports\x18\x03 \x03(\rR\x05ports\x12\x14\n" +
 	"\x05ready\x18\x04 \x01(\bR\x05ready\x12\x12\n" +
-	"\x04edge\x18\x05 \x01(\bR\x04edge\"x\n" +
+	"\x04edge\x18\x05 \x01(\bR\x04edge\x12\x18\n" +
+	"\aunready\x18\x06 \x01(\bR\aunready\"x\n" +
 	"\x04Port\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x16\n" +
 	"\x06number\x18\x02 \x01(\rR\x06number\x12\x1a\n" +
 	"\bprotocol\x18\x03 \x01(\tR\bprotocol\x12\x16\n" +
 	"\x06detect\x18\x04 \x01(\bR\x06detect\x12\x10\n" +
-	"\x03tls\x18\x05 \x01(\bR\x03tls\"\x95\x03\n" +
+	"\x03tls\x18\x05 \x01(\bR\x03tls\"\xaf\x03\n" +
 	"\x04Slot\x12\x14\n" +
 	"\x05index\x18\x01 \x01(\rR\x05index\x12\x1e\n" +
 	"\n" +
@@ -2705,7 +2723,8 @@ const file_api_catalogue_catalogue_proto_rawDesc = "" +
 	"\x06failed\x18\t \x01(\rR\x06failed\x124\n" +
 	"\x05parts\x18\n" +
 	" \x03(\v2\x1e.isthmus.catalogue.v1.SlotPartR\x05parts\x12\x1a\n" +
-	"\bstarting\x18\v \x01(\rR\bstarting\x1a9\n" +
+	"\bstarting\x18\v \x01(\rR\bstarting\x12\x18\n" +
+	"\aunready\x18\f \x01(\rR\aunready\x1a9\n" +
 	"\vLabelsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"4\n" +

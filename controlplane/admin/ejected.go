@@ -32,7 +32,7 @@ const (
 // asked where calls go elsewhere than they should. One that does not answer leaves the reasons as they are.
 func (s *meshServer) ejected(ctx context.Context, a *explain.Answer, out *admin.ExplainResponse) {
 	apart := func(share *admin.ExplainShare) bool {
-		return share.Measured != nil && math.Abs(share.GetMeasured()-share.GetPredicted()) > forecast.MostApart
+		return !share.GetChosen() && share.Measured != nil && math.Abs(share.GetMeasured()-share.GetPredicted()) > forecast.MostApart
 	}
 	if s.config.Inspect == nil || !slices.ContainsFunc(out.GetShares(), apart) {
 		return

@@ -48,7 +48,9 @@ func (s *meshServer) Explain(ctx context.Context, request *admin.ExplainRequest)
 	out := wireAnswer(answer)
 	if len(request.GetChanges()) == 0 { // else it is about what would be
 		m.snapshot = after.Snapshot
-		m.measure(answer, out)
+		if !answer.Chosen { // metrics do not tell pods apart
+			m.measure(answer, out)
+		}
 		if m.then == nil {
 			s.ejected(ctx, answer, out)
 			s.noteUnloaded(answer, out)
@@ -152,7 +154,7 @@ func wireAnswer(a *explain.Answer) *admin.ExplainResponse {
 		out.Steps = append(out.Steps, step)
 	}
 	for _, s := range a.Shares {
-		share := &admin.ExplainShare{Cluster: string(s.Cluster), Zone: s.Zone, Subset: s.Subset, Host: string(s.Host), Predicted: s.Predicted}
+		share := &admin.ExplainShare{Cluster: string(s.Cluster), Zone: s.Zone, Subset: s.Subset, Host: string(s.Host), Predicted: s.Predicted, Chosen: a.Chosen}
 		for _, e := range s.Endpoints {
 			share.Endpoints = append(share.Endpoints, &admin.ExplainEndpoint{
 				Name: e.Name, Healthy: e.Healthy, Weight: e.Weight, Priority: e.Priority, Excluded: e.Excluded, Idle: e.Idle,

@@ -147,7 +147,7 @@ func ownInstances(snapshot *world.Snapshot, service *mesh.Service) *admin.Servic
 	if b := snapshot.Backends.At(service.Name); b != nil {
 		out.Slots = uint32(len(b.Slots))
 		for _, w := range b.Instances {
-			count(out, region, w.Zone, w.Answers(service))
+			count(out, region, w.Zone, w.Answers(service) && !w.Unready)
 		}
 	}
 	return out
@@ -172,9 +172,9 @@ func peersInstances(e *mesh.Exporter, c *mesh.Catalogue, now time.Time) *admin.S
 		out.AgeSeconds = max(0, now.Sub(time.UnixMilli(c.ReceivedUnixMs)).Seconds())
 	}
 	for _, slot := range e.Remote.Slots {
-		out.Healthy += slot.Healthy
+		out.Healthy += slot.Healthy - slot.Unready
 		out.Total += slot.Total
-		out.Localities[e.Region+"/"+slot.Zone] += slot.Healthy
+		out.Localities[e.Region+"/"+slot.Zone] += slot.Healthy - slot.Unready
 	}
 	return out
 }

@@ -48,8 +48,13 @@ func (s *meshServer) ListShares(ctx context.Context, r *admin.ListSharesRequest)
 			continue // the caller has gone since
 		}
 		answer, err := explain.Explain(m, q)
-		if err != nil {
+		if hint.CodeOf(err) == explain.CodeNoHost {
+			continue // a headless Service has lost its last pod
+		} else if err != nil {
 			return nil, asStatus(err)
+		}
+		if answer.Chosen && c.Host == name.ClusterSetHost() { // connections to local pods count under the local name
+			answer.Shares = slices.DeleteFunc(answer.Shares, func(s explain.Share) bool { return s.Cluster == m.Snapshot.Trust.Self })
 		}
 		one := &admin.Shares{Namespace: c.Namespace, Workload: c.Workload, Host: string(c.Host), Number: c.Number, Answer: wireAnswer(answer)}
 		(&moment{snapshot: m.Snapshot, traffic: s.config.Traffic}).measure(answer, one.Answer)

@@ -381,6 +381,9 @@ func render(index uint32, members []*pod, ports []mesh.Port) mesh.SlotPods {
 		}
 		if healthy {
 			s.Slot.Healthy++
+			if p.Unready {
+				s.Slot.Unready++
+			}
 		} else if p.Failed {
 			s.Slot.Failed++
 		} else if !p.Ready && !p.Terminating {

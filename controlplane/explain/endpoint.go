@@ -21,6 +21,7 @@ type server struct {
 	listener string         // internal listener of a slot; empty: it has an address
 	address  netip.AddrPort
 	at       string // address, or the id of a slot
+	podSNI   string // set for a remote pod of a headless Service
 }
 
 // place writes where a server is: cluster (region/zone).

@@ -160,6 +160,11 @@ func Explain(m Mesh, call Call) (*Answer, error) {
 	if err := q.who(); err != nil {
 		return nil, err
 	}
+	if pods, err := q.headlessPods(); err != nil {
+		return nil, err
+	} else if len(pods) > 0 {
+		return &q.out, q.dial(pods)
+	}
 	to, err := q.where()
 	if err != nil {
 		return nil, err
@@ -168,11 +173,16 @@ func Explain(m Mesh, call Call) (*Answer, error) {
 	if err != nil || flow == nil {
 		return &q.out, err
 	}
-	targets, err := q.route(flow)
+	return &q.out, q.follow(flow)
+}
+
+// follow routes a connection that a listener has accepted.
+func (q *question) follow(f *flow) error {
+	targets, err := q.route(f)
 	if err != nil || len(targets) == 0 {
-		return &q.out, err
+		return err
 	}
-	return &q.out, q.deliver(targets)
+	return q.deliver(targets)
 }
 
 // deliver shares the call out over the endpoints of its targets and follows it to each cluster.

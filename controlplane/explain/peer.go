@@ -67,6 +67,10 @@ func (q *question) reach(some []picked) (reached, protected bool, err error) {
 	if tls.GetAutoHostSni() {
 		name = first.placed.endpoint.GetEndpoint().GetHostname()
 	}
+	selects := "each slot has its own SNI name; the first is "
+	if first.server.podSNI != "" {
+		name, selects = first.server.podSNI, "the gateway selects the pod, without failover, by the SNI name "
+	}
 	if first.server.listener == "" {
 		q.step(Gateway, Origin{}, nil, "none", "the endpoints are in this cluster and are reached directly")
 	} else {
@@ -78,7 +82,7 @@ func (q *question) reach(some []picked) (reached, protected bool, err error) {
 			q.step(Gateway, Origin{}, nil, "none", fmt.Sprintf("cluster %s has no known east-west gateway", first.server.cluster))
 			return false, false, nil
 		}
-		q.step(Gateway, Origin{}, nil, fmt.Sprintf("%s at %s", first.server.cluster, strings.Join(addresses, ", ")), "each slot has its own SNI name; the first is "+name)
+		q.step(Gateway, Origin{}, nil, fmt.Sprintf("%s at %s", first.server.cluster, strings.Join(addresses, ", ")), selects+name)
 	}
 	if tls == nil {
 		q.step(Peer, Origin{}, nil, "unverified", "the connection is plaintext")

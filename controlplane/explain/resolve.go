@@ -89,29 +89,24 @@ func (q *question) group(name mesh.WorkloadName) []*mesh.Workload {
 }
 
 // where finds the virtual address of the host and the port, as the agent's DNS does (proxy/dns), or Kubernetes' for the names that it
-// answers for. Of a headless service it is the first workload's own.
+// answers for.
 func (q *question) where() (netip.AddrPort, error) {
 	address, host, err := q.resolve()
 	if err != nil {
 		return netip.AddrPort{}, err
 	}
-	if s, w := q.headless(host); w != nil {
-		if len(s.Ports) == 1 {
-			q.call.Port = cmp.Or(q.call.Port, s.Ports[0].Number)
-		}
-		q.out.Host, q.out.Port = host, cmp.Or(q.call.Port, 80)
-		if p, ok := s.Port(q.out.Port); ok {
-			q.out.Port = w.TargetPort(p)
-		}
-		return netip.AddrPortFrom(address, uint16(q.out.Port)), nil
-	}
 	q.out.Host, q.out.Port = host, cmp.Or(q.call.Port, q.onlyPort(address))
 	return netip.AddrPortFrom(address, uint16(q.out.Port)), nil
 }
 
+// asked is the call's host in canonical form.
+func (q *question) asked() string {
+	return q.Snapshot.Mesh.Domain().Canonical(strings.ToLower(strings.TrimSuffix(q.call.Host, ".")))
+}
+
 // resolve asks the name table of the caller's proxy.
 func (q *question) resolve() (netip.Addr, mesh.Host, error) {
-	asked := q.Snapshot.Mesh.Domain().Canonical(strings.ToLower(strings.TrimSuffix(q.call.Host, ".")))
+	asked := q.asked()
 	q.load(asked)
 	if address, err := netip.ParseAddr(asked); err == nil {
 		for r := range q.state.All(xds.NameTableType) {
@@ -142,9 +137,6 @@ func (q *question) resolve() (netip.Addr, mesh.Host, error) {
 		if s := q.Snapshot.Services.At(serviceOf(host)); s != nil && s.Address.IsValid() {
 			return s.Address, host, nil
 		}
-		if _, w := q.headless(host); w != nil {
-			return w.Address, host, nil
-		}
 	}
 	var known []string
 	for r := range q.state.All(xds.NameTableType) {
@@ -168,16 +160,6 @@ func (q *question) aliased(host mesh.Host) mesh.Host {
 		return name.ClusterSetHost()
 	}
 	return host
-}
-
-// headless is the service of a host without an address, and the first of its workloads; nil if it has none, or is another.
-func (q *question) headless(host mesh.Host) (*mesh.Service, *mesh.Workload) {
-	name := serviceOf(host)
-	s, b := q.Snapshot.Services.At(name), q.Snapshot.Backends.At(name)
-	if s == nil || !s.Headless || b == nil || len(b.Instances) == 0 {
-		return nil, nil
-	}
-	return s, b.Instances[0]
 }
 
 // serviceOf is the service of a local name; the zero name for any other.

@@ -136,6 +136,9 @@ func zone(s *world.Snapshot, cluster mesh.ClusterName, zone string) ([]mesh.Upda
 		for name, service := range old.Services {
 			changed := *service
 			changed.Slots = slices.DeleteFunc(slices.Clone(service.Slots), func(slot mesh.Slot) bool { return slot.Zone == zone })
+			if len(changed.Slots) == 0 { // pod records have no zone
+				changed.Pods = nil
+			}
 			if len(changed.Slots) < len(service.Slots) {
 				next.Services[name], found = &changed, true
 			}

@@ -110,7 +110,7 @@ func Of(before, after explain.Mesh, w telemetry.Window) Forecast {
 		if refused != "" {
 			out.Refused = append(out.Refused, Refused{c.namespace, c.workload, c.host, refused})
 		}
-		if next[""] > now[""] && next[""] >= (1-same)*next.sum() && refused == "" {
+		if next[""] > now[""] && next[""] >= (1-same)*next.sum() && refused == "" && len(c.pods(after)) == 0 {
 			unserved[c.host] = true
 		}
 		for _, name := range clusters(now, next) {
@@ -142,6 +142,9 @@ func loadsOf(w telemetry.Window, self mesh.ClusterName) map[call]load {
 
 // next is where a load would go. What cannot be worked out, as calls to the outside, stays where it is.
 func (c call) next(before, after explain.Mesh, now load) (next load, refused string) {
+	if pods := c.pods(before); len(pods) > 0 {
+		return withoutFailover(now, pods, c.pods(after)), ""
+	}
 	then, refusedBefore, err := c.shares(before)
 	if err != nil {
 		return now, ""

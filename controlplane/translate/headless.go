@@ -25,7 +25,8 @@ type Pod struct {
 	Address netip.Addr
 	// Ports maps the service's ports to the pod's.
 	Ports map[uint32]uint32
-	Ready bool
+	// Ready and Unready are those of [mesh.PodRecord].
+	Ready, Unready bool
 }
 
 // HeadlessPods returns the pods of a headless import that have an address. vip looks up that of a remote pod.
@@ -41,7 +42,7 @@ func HeadlessPods(h *Host, vip func(mesh.Host) netip.Addr) (out []Pod) {
 			records, ports = e.Remote.Pods, e.Remote.Ports
 		}
 		for _, r := range records {
-			pod := Pod{Cluster: e.Cluster, Hostname: r.Hostname, Address: r.Address, Ready: r.Ready, Ports: map[uint32]uint32{}}
+			pod := Pod{Cluster: e.Cluster, Hostname: r.Hostname, Address: r.Address, Ready: r.Ready, Unready: r.Unready, Ports: map[uint32]uint32{}}
 			if e.Remote != nil {
 				pod.Address = vip(h.Service.PodHost(e.Cluster, r.Hostname))
 			}

@@ -117,7 +117,7 @@ func (s *state) acceptsMTLS(service *mesh.Service, e *mesh.Listed, pod *mesh.Wor
 
 // endpoint is one that is told, with what is known of its workload; nil: nothing. Ports are shared if they are like its own.
 func endpoint(service *mesh.Service, e *mesh.Listed, known *mesh.Workload, expected bool, ports map[string]uint32) *mesh.Workload {
-	if expected && known.Address == e.Address && known.Ready == e.Ready && len(known.Down) == 0 && serves(known, service, e) {
+	if expected && known.Address == e.Address && known.Ready == e.Ready && !e.Unready && len(known.Down) == 0 && serves(known, service, e) {
 		return known
 	}
 	w := mesh.Workload{Name: mesh.WorkloadName{Namespace: service.Name.Namespace, Name: e.Address.String()}, Zone: e.Zone, Bare: true}
@@ -129,7 +129,7 @@ func endpoint(service *mesh.Service, e *mesh.Listed, known *mesh.Workload, expec
 			delete(w.Labels, istiotrust.Label)
 		}
 	}
-	w.Address, w.Ready, w.Down = e.Address, e.Ready, nil
+	w.Address, w.Ready, w.Unready, w.Down = e.Address, e.Ready, e.Unready, nil
 	if w.Ports = maps.Clone(w.Ports); w.Ports == nil {
 		w.Ports = map[string]uint32{}
 	}

@@ -98,7 +98,7 @@ func (s *state) podRecords(service *mesh.Service, b *mesh.Backends) (records []m
 			continue
 		}
 		taken[hostname] = true
-		record := mesh.PodRecord{Hostname: hostname, Address: e.Address, Ready: w.Ready, Edge: w.Bare}
+		record := mesh.PodRecord{Hostname: hostname, Address: e.Address, Ready: w.Ready, Unready: w.Unready, Edge: w.Bare}
 		for _, p := range service.Ports {
 			record.Ports = append(record.Ports, w.TargetPort(p))
 		}

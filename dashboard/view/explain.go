@@ -38,6 +38,7 @@ type Share struct {
 	Predicted float64    `json:"predicted"` // 0..1
 	Measured  *float64   `json:"measured"`  // of the calls of the last minute; null: there were none
 	Endpoints []Endpoint `json:"endpoints"`
+	Chosen    bool       `json:"chosen,omitempty"` // by the client, of a headless Service
 }
 
 // Endpoint is one that proxies choose among, or why they do not.
@@ -61,7 +62,7 @@ func ExplanationOf(r *admin.ExplainResponse) Explanation {
 		out.Steps = append(out.Steps, one)
 	}
 	for _, s := range r.GetShares() {
-		one := Share{s.GetCluster(), s.GetZone(), s.GetSubset(), s.GetHost(), s.GetPredicted(), s.Measured, []Endpoint{}}
+		one := Share{s.GetCluster(), s.GetZone(), s.GetSubset(), s.GetHost(), s.GetPredicted(), s.Measured, []Endpoint{}, s.GetChosen()}
 		for _, e := range s.GetEndpoints() {
 			one.Endpoints = append(one.Endpoints, Endpoint{e.GetName(), e.GetHealthy(), e.GetWeight(), e.GetPriority(), e.GetExcluded(), e.GetIdle()})
 		}

@@ -71,7 +71,7 @@ endpoints:
 metadata: {name: web-2, namespace: shop, labels: {kubernetes.io/service-name: web}}
 addressType: IPv4
 ports: [{name: admin, port: 9000}]
-endpoints: [{addresses: [10.0.0.1]}, {addresses: [192.0.2.1]}]
+endpoints: [{addresses: [10.0.0.1]}, {addresses: [192.0.2.1]}, {addresses: [192.0.2.2], conditions: {ready: true, serving: false}}]
 `)
 	if got := serviceOf(one); got != (mesh.ServiceName{Namespace: "shop", Name: "web"}) {
 		t.Errorf("it is of %v", got)
@@ -81,6 +81,7 @@ endpoints: [{addresses: [10.0.0.1]}, {addresses: [192.0.2.1]}]
 		{Workload: mesh.WorkloadName{Namespace: "shop", Name: "a"}, Address: netip.MustParseAddr("10.0.0.1"), Ports: map[string]uint32{"http": 8080, "admin": 9000, "dns": 53}, Zone: "a", Ready: true},
 		{Workload: mesh.WorkloadName{Namespace: "shop", Name: "b"}, Address: netip.MustParseAddr("10.0.0.2"), Ports: map[string]uint32{"http": 8080, "dns": 53}, Terminating: true},
 		{Address: netip.MustParseAddr("192.0.2.1"), Ports: map[string]uint32{"admin": 9000}, Ready: true},
+		{Address: netip.MustParseAddr("192.0.2.2"), Ports: map[string]uint32{"admin": 9000}, Ready: true, Unready: true},
 	}
 	if !reflect.DeepEqual(got, want) {
 		t.Errorf("got %+v\nwant %+v", got, want)

@@ -41,6 +41,7 @@ func endpointsOf(s *discoveryv1.EndpointSlice) []mesh.Listed {
 		if c := e.Conditions; !one.Ready && c.Terminating != nil && *c.Terminating {
 			one.Terminating = c.Serving == nil || *c.Serving
 		}
+		one.Unready = one.Ready && e.Conditions.Serving != nil && !*e.Conditions.Serving
 		if to := e.TargetRef; to != nil && to.Kind == "Pod" {
 			one.Workload = mesh.WorkloadName{Namespace: cmp.Or(to.Namespace, s.Namespace), Name: to.Name}
 		}
@@ -68,6 +69,8 @@ func merged(all map[string][]mesh.Listed) []mesh.Listed {
 	for _, e := range out {
 		if n := len(kept); n > 0 && kept[n-1].Address == e.Address {
 			last := &kept[n-1]
+			serving := last.Ready && !last.Unready || e.Ready && !e.Unready
+			last.Unready = (last.Unready || e.Unready) && !serving
 			last.Ready, last.Terminating = last.Ready || e.Ready, last.Terminating || e.Terminating
 			if !maps.Equal(last.Ports, e.Ports) {
 				both := maps.Clone(last.Ports)

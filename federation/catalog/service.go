@@ -29,7 +29,7 @@ func encode(s *mesh.ExportedService) ([]byte, error) {
 	}
 	for _, k := range s.Slots {
 		slot := &pb.Slot{Index: k.Index, Generation: k.Generation, Zone: k.Zone, Labels: k.Labels, Healthy: k.Healthy, Total: k.Total, Down: k.Down, Workload: k.Workload}
-		slot.Failed, slot.Starting, slot.Parts = k.Failed, k.Starting, encodeParts(k.Parts)
+		slot.Failed, slot.Starting, slot.Unready, slot.Parts = k.Failed, k.Starting, k.Unready, encodeParts(k.Parts)
 		if k.Edge {
 			m.EdgeSlots = append(m.EdgeSlots, slot)
 		} else {
@@ -72,7 +72,7 @@ func decode(b []byte) (*mesh.ExportedService, error) {
 		s.Slots = append(s.Slots, mesh.Slot{
 			Index: k.GetIndex(), Generation: k.GetGeneration(), Zone: k.GetZone(),
 			Labels: k.GetLabels(), Healthy: k.GetHealthy(), Total: k.GetTotal(), Down: k.GetDown(), Workload: k.GetWorkload(),
-			Edge: i >= len(m.Slots), Failed: k.GetFailed(), Starting: k.GetStarting(), Parts: decodeParts(k.GetParts()),
+			Edge: i >= len(m.Slots), Failed: k.GetFailed(), Starting: k.GetStarting(), Unready: k.GetUnready(), Parts: decodeParts(k.GetParts()),
 		})
 	}
 	if len(m.EdgeSlots) > 0 {
@@ -182,6 +182,8 @@ func validateSlots(s *mesh.ExportedService) error {
 			return fmt.Errorf("slot %d reports %d failed and %d healthy of %d pods", k.Index, k.Failed, k.Healthy, k.Total)
 		case k.Starting > k.Total-k.Healthy:
 			return fmt.Errorf("slot %d reports %d starting and %d healthy of %d pods", k.Index, k.Starting, k.Healthy, k.Total)
+		case k.Unready > k.Healthy:
+			return fmt.Errorf("slot %d reports %d unready among %d published pods", k.Index, k.Unready, k.Healthy)
 		case !plain(k.Zone, maxZone):
 			return fmt.Errorf("slot %d: zone is longer than %d bytes or is not plain text", k.Index, maxZone)
 		case !plain(k.Workload, traffic.MaxPartyName):

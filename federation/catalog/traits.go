@@ -47,7 +47,7 @@ func decodeTraits(m *pb.Traits) *mesh.Traits {
 
 func encodePods(pods []mesh.PodRecord) (out []*pb.Pod) {
 	for _, p := range pods {
-		out = append(out, &pb.Pod{Hostname: p.Hostname, Address: p.Address.AsSlice(), Ports: p.Ports, Ready: p.Ready, Edge: p.Edge})
+		out = append(out, &pb.Pod{Hostname: p.Hostname, Address: p.Address.AsSlice(), Ports: p.Ports, Ready: p.Ready, Unready: p.Unready, Edge: p.Edge})
 	}
 	return out
 }
@@ -55,7 +55,9 @@ func encodePods(pods []mesh.PodRecord) (out []*pb.Pod) {
 func decodePods(pods []*pb.Pod) (out []mesh.PodRecord) {
 	for _, p := range pods {
 		address, _ := netip.AddrFromSlice(p.GetAddress()) // validatePods rejects the zero value
-		out = append(out, mesh.PodRecord{Hostname: p.GetHostname(), Address: address, Ports: p.GetPorts(), Ready: p.GetReady(), Edge: p.GetEdge()})
+		out = append(out, mesh.PodRecord{
+			Hostname: p.GetHostname(), Address: address, Ports: p.GetPorts(), Ready: p.GetReady(), Unready: p.GetUnready(), Edge: p.GetEdge(),
+		})
 	}
 	return out
 }

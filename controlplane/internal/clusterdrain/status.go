@@ -146,7 +146,11 @@ func sessions(s *world.Snapshot, w telemetry.Window, open map[stat.Service]uint6
 	balance := map[mesh.Host]int64{}
 	for r := range w.Rows() {
 		if r.From == w.Self && r.Reporter == traffic.Destination && r.Service != "" {
-			balance[r.Service] += int64(r.Opened) - int64(r.Closed)
+			host := r.Service
+			if name, _, ok := mesh.ParseHost(host); ok && r.Source.Cluster != "" && r.Source.Cluster != w.Self {
+				host = name.ClusterSetHost() // as the gateways count it
+			}
+			balance[host] += int64(r.Opened) - int64(r.Closed)
 		}
 	}
 	for name, n := range open {

@@ -78,6 +78,6 @@ func sameWorkload(a, b *mesh.Workload) bool {
 		return a == b
 	}
 	w := *a
-	w.Ready, w.Down, w.Failed, w.Terminating = b.Ready, b.Down, b.Failed, b.Terminating
+	w.Ready, w.Down, w.Failed, w.Terminating, w.Unready = b.Ready, b.Down, b.Failed, b.Terminating, b.Unready
 	return shallow.Equal(w, *b)
 }

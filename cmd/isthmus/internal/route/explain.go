@@ -66,7 +66,8 @@ type explainShareDoc struct {
 	Subset    *string              `json:"subset"`
 	Host      string               `json:"host"`
 	Predicted float64              `json:"predicted"`
-	Measured  *float64             `json:"measured"` // null: nothing was measured
+	Chosen    bool                 `json:"chosen,omitempty"` // by the client, of a headless Service
+	Measured  *float64             `json:"measured"`         // null: nothing was measured
 	Endpoints []explainEndpointDoc `json:"endpoints"`
 }
 
@@ -215,7 +216,7 @@ func docOfAnswer(r *admin.ExplainResponse) explainDoc {
 	}
 	for _, s := range r.GetShares() {
 		share := explainShareDoc{Cluster: s.GetCluster(), Zone: output.Optional(s.GetZone()), Subset: output.Optional(s.GetSubset()), Host: s.GetHost(),
-			Predicted: s.GetPredicted(), Measured: s.Measured, Endpoints: []explainEndpointDoc{}}
+			Predicted: s.GetPredicted(), Chosen: s.GetChosen(), Measured: s.Measured, Endpoints: []explainEndpointDoc{}}
 		for _, e := range s.GetEndpoints() {
 			share.Endpoints = append(share.Endpoints, explainEndpointDoc{e.GetName(), e.GetHealthy(), e.GetWeight(), e.GetPriority(), output.Optional(e.GetExcluded()), output.Optional(e.GetIdle())})
 		}
@@ -273,6 +274,9 @@ func printShares(p *output.Printer, shares []explainShareDoc) {
 			}
 		}
 		row := []string{output.Percent(s.Predicted), s.Cluster, output.Value(s.Zone), output.Value(s.Subset), s.Host, strings.Join(told, ", "), strings.Join(left, ", ")}
+		if s.Chosen {
+			row[0] = "client's choice"
+		}
 		if measured {
 			really := ""
 			if s.Measured != nil {
