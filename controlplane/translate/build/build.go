@@ -177,10 +177,12 @@ func (p Plan) layered(id mesh.ProxyID, own Own) (xds.State, Own) {
 		own.calls = p.tell(id.Workload(), denialNames(own.ingress.guard, nil, nil), own.calls)
 		return xds.Union(own.ingress.state, own.calls.state), own
 	}
-	calls := own.calls
 	own = p.own(id.Workload(), own)
-	calls = p.tell(id.Workload(), own.denialNames, calls)
-	own.calls = calls
+	return p.allFor(&own), own
+}
+
+// allFor returns the layers of a sidecar together with its own resources.
+func (p Plan) allFor(own *Own) xds.State {
 	return xds.Union(p.addressLayers.common, p.addressLayers.namespaces[own.view], p.layers.common, p.layers.zone(own.zone), p.layers.namespaces[own.view],
-		p.layers.places[place{own.view, own.zone}], own.state, own.chosen.state, own.chosen.secrets, calls.state, p.serviceRecords.of(own.workload)), own
+		p.layers.places[place{own.view, own.zone}], own.state, own.chosen.state, own.chosen.secrets, own.calls.state, p.serviceRecords.of(own.workload))
 }

@@ -43,6 +43,7 @@ func (p Plan) own(name mesh.WorkloadName, had Own) Own {
 	p.clientSide(&next, name.Namespace, had)
 	next.delivery = p.delivery(next.workload, next.serving, next.view)
 	next.serverSide(had)
+	next.calls = p.tell(name, next.denialNames, had.calls)
 	return next
 }
 

@@ -95,10 +95,11 @@ func (s Selection) Headless() (hosts []mesh.Host, all bool) {
 // Select is [Plan.For] for a proxy whose agent may load hosts on demand; demand is nil if it cannot. had is the result of the
 // previous call for the same proxy. The call is needed only if the demand has changed, or a step [Plan.Concerns] the proxy.
 func (p Plan) Select(id mesh.ProxyID, demand *Demand, had Selection) (xds.State, Selection) {
-	all, own := p.layered(id, had.own)
 	if id.Kind != mesh.Sidecar || !p.Serves() {
+		all, own := p.layered(id, had.own)
 		return all, Selection{own: own}
 	}
+	own := p.own(id.Workload(), had.own)
 	s, scope := had, p.self.Scope(own.view)
 	s.takesAll = demand == nil || scope.PreloadsAll() || p.seen.Mesh != nil && p.seen.Mesh.LoadAllHosts
 	// A sidecar that switches to every host goes on loading on demand until the plan has them.
@@ -108,11 +109,11 @@ func (p Plan) Select(id mesh.ProxyID, demand *Demand, had Selection) (xds.State,
 	case !p.hasAllHosts():
 		return xds.State{}, Selection{own: own, takesAll: true, waits: true}
 	case demand == nil:
-		return xds.Union(all, p.catchAlls(own.rest).plain()), Selection{own: own, takesAll: true}
+		return xds.Union(p.allFor(&own), p.catchAlls(own.rest).plain()), Selection{own: own, takesAll: true}
 	case !demand.Guarded:
 		s = Selection{own: own, takesAll: true, catchAll: had.catchAll}
 		catchAll := p.selectCatchAll(&s, id.Namespace, demand, false)
-		return xds.Union(all, catchAll), s
+		return xds.Union(p.allFor(&own), catchAll), s
 	}
 	s.from, s.hosts, s.index = selectedFrom{demand, scope, own.view, own.zone}, p.hosts, p.index
 	reselected := s.preload(id.Namespace, had) || s.affected(had) || s.shortNamesChanged(had)
@@ -121,13 +122,14 @@ func (p Plan) Select(id mesh.ProxyID, demand *Demand, had Selection) (xds.State,
 	} else {
 		s.renewEndpoints(p)
 	}
-	if reselected || own.serving != had.own.serving {
+	if s.from != had.from || own.workload != had.own.workload || own.serving != had.own.serving ||
+		reselected && !maps.EqualFunc(s.parts, had.parts, func(_, _ *selected) bool { return true }) {
 		s.topics = s.listTopics(id)
 	}
 	s.selectMembers(p, reselected)
 	catchAll := p.selectCatchAll(&s, id.Namespace, demand, true)
 	if !s.onDemand {
-		return xds.Union(all, catchAll, p.index.state, s.answers), s
+		return xds.Union(p.allFor(&own), catchAll, p.index.state, s.answers), s
 	}
 	return xds.Union(p.addressLayers.common, p.addressLayers.namespaces[own.view], p.index.entryNames.common, p.index.entryNames.namespaces[own.view],
 		p.index.base, s.members.state, s.state, own.state, own.chosen.secrets, own.calls.state, catchAll, p.index.state, s.answers, p.serviceRecords.of(own.workload)), s
