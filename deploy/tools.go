@@ -28,6 +28,8 @@ type File struct {
 type Source struct {
 	URL     *url.URL
 	Cluster string // whose; empty: one that is in no federation
+	// KubeconfigCluster is that cluster's name in the kubeconfig; empty: unknown.
+	KubeconfigCluster string
 }
 
 // Tool is a program that is told about a mesh.
@@ -87,10 +89,15 @@ providers:
 // kiali is the part of its configuration about others: https://kiali.io/docs/configuration/kialis.kiali.io/. There is no istiod to ask.
 // Kiali therefore needs the cluster's name, by which it matches metrics and traces with its workloads. Its version check
 // expects Jaeger's web page, and control planes up to 0.3.0 lack the /-/healthy that it waits for by default.
+// "kiali run" replaces the name with the kubeconfig's, unless that has an override. Kiali's own metrics would take port 9090.
+// The header selects the view in which both ends of a call have the same labels.
 func kiali(s Source, _ string) ([]File, error) {
 	cluster := ""
 	if s.Cluster != "" {
 		cluster = fmt.Sprintf("kubernetes_config:\n  cluster_name: %q\n", s.Cluster)
+		if s.KubeconfigCluster != "" {
+			cluster += fmt.Sprintf("deployment:\n  cluster_name_overrides:\n    %q: %q\n", s.KubeconfigCluster, s.Cluster)
+		}
 	}
 	return []File{{"kiali.yaml", fmt.Sprintf(`external_services:
   istio:
@@ -98,12 +105,18 @@ func kiali(s Source, _ string) ([]File, error) {
   prometheus:
     url: %[1]q
     health_check_url: %[2]q
+    custom_headers:
+      X-Isthmus-View: edges
   tracing:
     enabled: true
     provider: jaeger
     internal_url: %[1]q
     use_grpc: false
     disable_version_check: true
+server:
+  observability:
+    metrics:
+      port: 20002
 %[3]s`, s.URL, s.URL.JoinPath("api/v1/status/buildinfo"), cluster)}}, nil
 }
 

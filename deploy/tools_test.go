@@ -44,7 +44,8 @@ func TestTools(t *testing.T) {
 			}
 			Prometheus struct {
 				URL            string
-				HealthCheckURL string `yaml:"health_check_url"`
+				HealthCheckURL string            `yaml:"health_check_url"`
+				Headers        map[string]string `yaml:"custom_headers"`
 			}
 			Tracing struct {
 				Enabled        bool
@@ -57,9 +58,16 @@ func TestTools(t *testing.T) {
 		Kubernetes struct {
 			ClusterName string `yaml:"cluster_name"`
 		} `yaml:"kubernetes_config"`
+		Server struct {
+			Observability struct{ Metrics struct{ Port int } }
+		}
+		Deployment struct {
+			Overrides map[string]string `yaml:"cluster_name_overrides"`
+		}
 	}
 	forms := map[string]any{"datasources/isthmus.yaml": &grafanaSources{}, "dashboards/isthmus.yaml": &grafanaProviders{}, "kiali.yaml": &kialiConfig{}}
 	folder, read := t.TempDir(), 0
+	source.KubeconfigCluster = "arn:aws:eks:eu-west-1:1:cluster/a"
 	for _, tool := range Tools {
 		files, err := tool.Files(source, folder)
 		if err != nil {
@@ -90,6 +98,9 @@ func TestTools(t *testing.T) {
 	}
 	const address = "https://metrics.example.com:443/isthmus/"
 	sources, providers, kiali := forms["datasources/isthmus.yaml"].(*grafanaSources), forms["dashboards/isthmus.yaml"].(*grafanaProviders), forms["kiali.yaml"].(*kialiConfig)
+	if got := kiali.Deployment.Overrides; got[source.KubeconfigCluster] != source.Cluster {
+		t.Errorf("Kiali's cluster name overrides are %v, want one for %s", got, source.Cluster)
+	}
 	got := []string{sources.Datasources[0].URL, sources.Datasources[1].URL, kiali.ExternalServices.Prometheus.URL, kiali.ExternalServices.Tracing.InternalURL}
 	if diff := cmp.Diff([]string{address, address, address, address}, got); diff != "" {
 		t.Error(diff)

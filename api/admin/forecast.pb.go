@@ -161,13 +161,16 @@ func (x *ForecastResponse) GetRest() uint32 {
 }
 
 type ForecastEdge struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Namespace     string                 `protobuf:"bytes,1,opt,name=namespace,proto3" json:"namespace,omitempty"`
-	Workload      string                 `protobuf:"bytes,2,opt,name=workload,proto3" json:"workload,omitempty"`
-	Host          string                 `protobuf:"bytes,3,opt,name=host,proto3" json:"host,omitempty"`
-	Cluster       string                 `protobuf:"bytes,4,opt,name=cluster,proto3" json:"cluster,omitempty"` // empty: nobody answers
-	Before        float64                `protobuf:"fixed64,5,opt,name=before,proto3" json:"before,omitempty"`
-	After         float64                `protobuf:"fixed64,6,opt,name=after,proto3" json:"after,omitempty"`
+	state     protoimpl.MessageState `protogen:"open.v1"`
+	Namespace string                 `protobuf:"bytes,1,opt,name=namespace,proto3" json:"namespace,omitempty"`
+	Workload  string                 `protobuf:"bytes,2,opt,name=workload,proto3" json:"workload,omitempty"`
+	Host      string                 `protobuf:"bytes,3,opt,name=host,proto3" json:"host,omitempty"`
+	Cluster   string                 `protobuf:"bytes,4,opt,name=cluster,proto3" json:"cluster,omitempty"` // empty: nobody answers
+	Before    float64                `protobuf:"fixed64,5,opt,name=before,proto3" json:"before,omitempty"`
+	After     float64                `protobuf:"fixed64,6,opt,name=after,proto3" json:"after,omitempty"`
+	// Open connections and streams, now and once their clients have reconnected.
+	OpenBefore    float64 `protobuf:"fixed64,7,opt,name=open_before,json=openBefore,proto3" json:"open_before,omitempty"`
+	OpenAfter     float64 `protobuf:"fixed64,8,opt,name=open_after,json=openAfter,proto3" json:"open_after,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -240,6 +243,20 @@ func (x *ForecastEdge) GetBefore() float64 {
 func (x *ForecastEdge) GetAfter() float64 {
 	if x != nil {
 		return x.After
+	}
+	return 0
+}
+
+func (x *ForecastEdge) GetOpenBefore() float64 {
+	if x != nil {
+		return x.OpenBefore
+	}
+	return 0
+}
+
+func (x *ForecastEdge) GetOpenAfter() float64 {
+	if x != nil {
+		return x.OpenAfter
 	}
 	return 0
 }
@@ -396,14 +413,18 @@ const file_api_admin_forecast_proto_rawDesc = "" +
 	"\bclusters\x18\x02 \x03(\v2!.isthmus.admin.v1.ForecastClusterR\bclusters\x12\x1a\n" +
 	"\bunserved\x18\x03 \x03(\tR\bunserved\x12;\n" +
 	"\arefused\x18\x04 \x03(\v2!.isthmus.admin.v1.ForecastRefusedR\arefused\x12\x12\n" +
-	"\x04rest\x18\x05 \x01(\rR\x04rest\"\xa4\x01\n" +
+	"\x04rest\x18\x05 \x01(\rR\x04rest\"\xe4\x01\n" +
 	"\fForecastEdge\x12\x1c\n" +
 	"\tnamespace\x18\x01 \x01(\tR\tnamespace\x12\x1a\n" +
 	"\bworkload\x18\x02 \x01(\tR\bworkload\x12\x12\n" +
 	"\x04host\x18\x03 \x01(\tR\x04host\x12\x18\n" +
 	"\acluster\x18\x04 \x01(\tR\acluster\x12\x16\n" +
 	"\x06before\x18\x05 \x01(\x01R\x06before\x12\x14\n" +
-	"\x05after\x18\x06 \x01(\x01R\x05after\"{\n" +
+	"\x05after\x18\x06 \x01(\x01R\x05after\x12\x1f\n" +
+	"\vopen_before\x18\a \x01(\x01R\n" +
+	"openBefore\x12\x1d\n" +
+	"\n" +
+	"open_after\x18\b \x01(\x01R\topenAfter\"{\n" +
 	"\x0fForecastCluster\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x16\n" +
 	"\x06before\x18\x02 \x01(\x01R\x06before\x12\x14\n" +

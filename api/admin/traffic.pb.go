@@ -541,9 +541,16 @@ type Calls struct {
 	Took []uint64 `protobuf:"varint,4,rep,packed,name=took,proto3" json:"took,omitempty"`
 	// How often they come lately: their mean in the time that was asked about, but without the time before they began, and 0 where they have
 	// stopped. Of more than two minutes it is the mean.
-	PerSecond     float64 `protobuf:"fixed64,80,opt,name=per_second,json=perSecond,proto3" json:"per_second,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	PerSecond float64 `protobuf:"fixed64,80,opt,name=per_second,json=perSecond,proto3" json:"per_second,omitempty"`
+	// Long connections and streams that are open at the end of the window.
+	Open uint64 `protobuf:"varint,81,opt,name=open,proto3" json:"open,omitempty"`
+	// Sessions among number that the mesh cut. They are not among errors.
+	Interrupted uint64 `protobuf:"varint,82,opt,name=interrupted,proto3" json:"interrupted,omitempty"`
+	// Bytes of TCP connections to and from clients.
+	SentPerSecond     float64 `protobuf:"fixed64,83,opt,name=sent_per_second,json=sentPerSecond,proto3" json:"sent_per_second,omitempty"`
+	ReceivedPerSecond float64 `protobuf:"fixed64,84,opt,name=received_per_second,json=receivedPerSecond,proto3" json:"received_per_second,omitempty"`
+	unknownFields     protoimpl.UnknownFields
+	sizeCache         protoimpl.SizeCache
 }
 
 func (x *Calls) Reset() {
@@ -607,6 +614,34 @@ func (x *Calls) GetTook() []uint64 {
 func (x *Calls) GetPerSecond() float64 {
 	if x != nil {
 		return x.PerSecond
+	}
+	return 0
+}
+
+func (x *Calls) GetOpen() uint64 {
+	if x != nil {
+		return x.Open
+	}
+	return 0
+}
+
+func (x *Calls) GetInterrupted() uint64 {
+	if x != nil {
+		return x.Interrupted
+	}
+	return 0
+}
+
+func (x *Calls) GetSentPerSecond() float64 {
+	if x != nil {
+		return x.SentPerSecond
+	}
+	return 0
+}
+
+func (x *Calls) GetReceivedPerSecond() float64 {
+	if x != nil {
+		return x.ReceivedPerSecond
 	}
 	return 0
 }
@@ -1045,14 +1080,18 @@ const file_api_admin_traffic_proto_rawDesc = "" +
 	"\x04sent\x18\x02 \x01(\x04R\x04sent\x12\x1a\n" +
 	"\breceived\x18\x03 \x01(\x04R\breceived\x12\x17\n" +
 	"\x04open\x18Z \x01(\x04H\x00R\x04open\x88\x01\x01B\a\n" +
-	"\x05_open\"\x86\x01\n" +
+	"\x05_open\"\x94\x02\n" +
 	"\x05Calls\x12\x16\n" +
 	"\x06number\x18\x01 \x01(\x04R\x06number\x12\x16\n" +
 	"\x06errors\x18\x02 \x01(\x04R\x06errors\x12\x1a\n" +
 	"\battempts\x18\x03 \x01(\x04R\battempts\x12\x12\n" +
 	"\x04took\x18\x04 \x03(\x04R\x04took\x12\x1d\n" +
 	"\n" +
-	"per_second\x18P \x01(\x01R\tperSecond\"\x90\x02\n" +
+	"per_second\x18P \x01(\x01R\tperSecond\x12\x12\n" +
+	"\x04open\x18Q \x01(\x04R\x04open\x12 \n" +
+	"\vinterrupted\x18R \x01(\x04R\vinterrupted\x12&\n" +
+	"\x0fsent_per_second\x18S \x01(\x01R\rsentPerSecond\x12.\n" +
+	"\x13received_per_second\x18T \x01(\x01R\x11receivedPerSecond\"\x90\x02\n" +
 	"\fEdgesRequest\x12\x1c\n" +
 	"\tnamespace\x18\x01 \x01(\tR\tnamespace\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x1b\n" +

@@ -595,6 +595,7 @@ type Client struct {
 	Calls         uint64                 `protobuf:"varint,6,opt,name=calls,proto3" json:"calls,omitempty"`
 	Failed        uint64                 `protobuf:"varint,7,opt,name=failed,proto3" json:"failed,omitempty"`
 	Fresh         uint32                 `protobuf:"varint,8,opt,name=fresh,proto3" json:"fresh,omitempty"` // as Service.fresh
+	Open          uint64                 `protobuf:"varint,9,opt,name=open,proto3" json:"open,omitempty"`   // as Service.open
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -681,6 +682,13 @@ func (x *Client) GetFailed() uint64 {
 func (x *Client) GetFresh() uint32 {
 	if x != nil {
 		return x.Fresh
+	}
+	return 0
+}
+
+func (x *Client) GetOpen() uint64 {
+	if x != nil {
+		return x.Open
 	}
 	return 0
 }
@@ -834,9 +842,14 @@ type Service struct {
 	// How many digests ago there was nothing yet; 0: long ago, or never.
 	Fresh uint32 `protobuf:"varint,12,opt,name=fresh,proto3" json:"fresh,omitempty"`
 	// In Digest.used, of HTTP: attempts beyond one for each request.
-	Retries       int64 `protobuf:"zigzag64,13,opt,name=retries,proto3" json:"retries,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	Retries int64 `protobuf:"zigzag64,13,opt,name=retries,proto3" json:"retries,omitempty"`
+	// Long connections and streams that are open now. Unlike the other numbers, it can fall.
+	Open uint64 `protobuf:"varint,14,opt,name=open,proto3" json:"open,omitempty"`
+	// Sessions that these proxies cut, and that the east-west gateways in front of them cut.
+	Interrupted          uint64 `protobuf:"varint,15,opt,name=interrupted,proto3" json:"interrupted,omitempty"`
+	InterruptedAtGateway uint64 `protobuf:"varint,16,opt,name=interrupted_at_gateway,json=interruptedAtGateway,proto3" json:"interrupted_at_gateway,omitempty"`
+	unknownFields        protoimpl.UnknownFields
+	sizeCache            protoimpl.SizeCache
 }
 
 func (x *Service) Reset() {
@@ -960,6 +973,27 @@ func (x *Service) GetRetries() int64 {
 	return 0
 }
 
+func (x *Service) GetOpen() uint64 {
+	if x != nil {
+		return x.Open
+	}
+	return 0
+}
+
+func (x *Service) GetInterrupted() uint64 {
+	if x != nil {
+		return x.Interrupted
+	}
+	return 0
+}
+
+func (x *Service) GetInterruptedAtGateway() uint64 {
+	if x != nil {
+		return x.InterruptedAtGateway
+	}
+	return 0
+}
+
 // Caller is what one cluster has called. The lists are of one length.
 type Caller struct {
 	state   protoimpl.MessageState `protogen:"open.v1"`
@@ -970,7 +1004,11 @@ type Caller struct {
 	Calls  []uint64 `protobuf:"varint,3,rep,packed,name=calls,proto3" json:"calls,omitempty"`
 	Failed []uint64 `protobuf:"varint,4,rep,packed,name=failed,proto3" json:"failed,omitempty"`
 	// As Service.fresh; empty: all 0.
-	Fresh         []uint32 `protobuf:"varint,5,rep,packed,name=fresh,proto3" json:"fresh,omitempty"`
+	Fresh []uint32 `protobuf:"varint,5,rep,packed,name=fresh,proto3" json:"fresh,omitempty"`
+	// The caller's parts of the same fields of Service; empty: all 0.
+	Open          []uint64 `protobuf:"varint,6,rep,packed,name=open,proto3" json:"open,omitempty"`
+	Sent          []uint64 `protobuf:"varint,7,rep,packed,name=sent,proto3" json:"sent,omitempty"`
+	Received      []uint64 `protobuf:"varint,8,rep,packed,name=received,proto3" json:"received,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1036,6 +1074,27 @@ func (x *Caller) GetFailed() []uint64 {
 func (x *Caller) GetFresh() []uint32 {
 	if x != nil {
 		return x.Fresh
+	}
+	return nil
+}
+
+func (x *Caller) GetOpen() []uint64 {
+	if x != nil {
+		return x.Open
+	}
+	return nil
+}
+
+func (x *Caller) GetSent() []uint64 {
+	if x != nil {
+		return x.Sent
+	}
+	return nil
+}
+
+func (x *Caller) GetReceived() []uint64 {
+	if x != nil {
+		return x.Received
 	}
 	return nil
 }
@@ -1343,7 +1402,7 @@ const file_api_observe_observe_proto_rawDesc = "" +
 	"\x04grpc\x18\n" +
 	" \x01(\tR\x04grpc\x12\x14\n" +
 	"\x05flags\x18\v \x01(\tR\x05flags\x12\x16\n" +
-	"\x06number\x18\f \x01(\x04R\x06number\"\xcc\x01\n" +
+	"\x06number\x18\f \x01(\x04R\x06number\"\xe0\x01\n" +
 	"\x06Client\x12\x18\n" +
 	"\aservice\x18\x01 \x01(\rR\aservice\x12\x18\n" +
 	"\acluster\x18\x02 \x01(\tR\acluster\x12\x1c\n" +
@@ -1352,7 +1411,8 @@ const file_api_observe_observe_proto_rawDesc = "" +
 	"\x03app\x18\x05 \x01(\tR\x03app\x12\x14\n" +
 	"\x05calls\x18\x06 \x01(\x04R\x05calls\x12\x16\n" +
 	"\x06failed\x18\a \x01(\x04R\x06failed\x12\x14\n" +
-	"\x05fresh\x18\b \x01(\rR\x05fresh\"\xbe\x02\n" +
+	"\x05fresh\x18\b \x01(\rR\x05fresh\x12\x12\n" +
+	"\x04open\x18\t \x01(\x04R\x04open\"\xbe\x02\n" +
 	"\x06Denial\x12\x18\n" +
 	"\aservice\x18\x01 \x01(\rR\aservice\x128\n" +
 	"\bprotocol\x18\x02 \x01(\x0e2\x1c.isthmus.observe.v1.ProtocolR\bprotocol\x12\x16\n" +
@@ -1365,7 +1425,7 @@ const file_api_observe_observe_proto_rawDesc = "" +
 	"\tprincipal\x18\t \x01(\tR\tprincipal\x12\x16\n" +
 	"\x06number\x18\n" +
 	" \x01(\x04R\x06number\x12\x14\n" +
-	"\x05fresh\x18\v \x01(\rR\x05fresh\"\xf2\x02\n" +
+	"\x05fresh\x18\v \x01(\rR\x05fresh\"\xde\x03\n" +
 	"\aService\x12\x19\n" +
 	"\x05place\x18\x01 \x01(\rH\x00R\x05place\x88\x01\x01\x12\x1c\n" +
 	"\tnamespace\x18\x02 \x01(\tR\tnamespace\x12\x12\n" +
@@ -1380,14 +1440,20 @@ const file_api_observe_observe_proto_rawDesc = "" +
 	" \x01(\x04R\x04sent\x12\x1a\n" +
 	"\breceived\x18\v \x01(\x04R\breceived\x12\x14\n" +
 	"\x05fresh\x18\f \x01(\rR\x05fresh\x12\x18\n" +
-	"\aretries\x18\r \x01(\x12R\aretriesB\b\n" +
-	"\x06_place\"\x82\x01\n" +
+	"\aretries\x18\r \x01(\x12R\aretries\x12\x12\n" +
+	"\x04open\x18\x0e \x01(\x04R\x04open\x12 \n" +
+	"\vinterrupted\x18\x0f \x01(\x04R\vinterrupted\x124\n" +
+	"\x16interrupted_at_gateway\x18\x10 \x01(\x04R\x14interruptedAtGatewayB\b\n" +
+	"\x06_place\"\xc6\x01\n" +
 	"\x06Caller\x12\x18\n" +
 	"\acluster\x18\x01 \x01(\tR\acluster\x12\x1a\n" +
 	"\bservices\x18\x02 \x03(\rR\bservices\x12\x14\n" +
 	"\x05calls\x18\x03 \x03(\x04R\x05calls\x12\x16\n" +
 	"\x06failed\x18\x04 \x03(\x04R\x06failed\x12\x14\n" +
-	"\x05fresh\x18\x05 \x03(\rR\x05fresh*I\n" +
+	"\x05fresh\x18\x05 \x03(\rR\x05fresh\x12\x12\n" +
+	"\x04open\x18\x06 \x03(\x04R\x04open\x12\x12\n" +
+	"\x04sent\x18\a \x03(\x04R\x04sent\x12\x1a\n" +
+	"\breceived\x18\b \x03(\x04R\breceived*I\n" +
 	"\bProtocol\x12\x18\n" +
 	"\x14PROTOCOL_UNSPECIFIED\x10\x00\x12\x11\n" +
 	"\rPROTOCOL_GRPC\x10\x01\x12\x10\n" +

@@ -351,15 +351,18 @@ type TrafficCounts struct {
 	state  protoimpl.MessageState `protogen:"open.v1"`
 	Series uint32                 `protobuf:"varint,1,opt,name=series,proto3" json:"series,omitempty"` // its number on this stream
 	// Requests by the time they took: one number a bucket of mesh/traffic, from the first that has any to the last one.
-	Buckets       []uint64 `protobuf:"varint,2,rep,packed,name=buckets,proto3" json:"buckets,omitempty"`
-	First         uint32   `protobuf:"varint,3,opt,name=first,proto3" json:"first,omitempty"`                // the bucket of buckets[0]
-	Milliseconds  float64  `protobuf:"fixed64,4,opt,name=milliseconds,proto3" json:"milliseconds,omitempty"` // their sum
-	Attempts      uint64   `protobuf:"varint,5,opt,name=attempts,proto3" json:"attempts,omitempty"`
-	Opened        uint64   `protobuf:"varint,6,opt,name=opened,proto3" json:"opened,omitempty"`
-	Closed        uint64   `protobuf:"varint,7,opt,name=closed,proto3" json:"closed,omitempty"`
-	Sent          uint64   `protobuf:"varint,8,opt,name=sent,proto3" json:"sent,omitempty"`
-	Received      uint64   `protobuf:"varint,9,opt,name=received,proto3" json:"received,omitempty"`
-	Denied        uint64   `protobuf:"varint,10,opt,name=denied,proto3" json:"denied,omitempty"`
+	Buckets      []uint64 `protobuf:"varint,2,rep,packed,name=buckets,proto3" json:"buckets,omitempty"`
+	First        uint32   `protobuf:"varint,3,opt,name=first,proto3" json:"first,omitempty"`                // the bucket of buckets[0]
+	Milliseconds float64  `protobuf:"fixed64,4,opt,name=milliseconds,proto3" json:"milliseconds,omitempty"` // their sum
+	Attempts     uint64   `protobuf:"varint,5,opt,name=attempts,proto3" json:"attempts,omitempty"`
+	Opened       uint64   `protobuf:"varint,6,opt,name=opened,proto3" json:"opened,omitempty"`
+	Closed       uint64   `protobuf:"varint,7,opt,name=closed,proto3" json:"closed,omitempty"`
+	Sent         uint64   `protobuf:"varint,8,opt,name=sent,proto3" json:"sent,omitempty"`
+	Received     uint64   `protobuf:"varint,9,opt,name=received,proto3" json:"received,omitempty"`
+	Denied       uint64   `protobuf:"varint,10,opt,name=denied,proto3" json:"denied,omitempty"`
+	// Long connections and streams that are open now. It is no increment, and every report has all of them.
+	Open          uint64 `protobuf:"varint,11,opt,name=open,proto3" json:"open,omitempty"`
+	Interrupted   uint64 `protobuf:"varint,12,opt,name=interrupted,proto3" json:"interrupted,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -464,6 +467,20 @@ func (x *TrafficCounts) GetDenied() uint64 {
 	return 0
 }
 
+func (x *TrafficCounts) GetOpen() uint64 {
+	if x != nil {
+		return x.Open
+	}
+	return 0
+}
+
+func (x *TrafficCounts) GetInterrupted() uint64 {
+	if x != nil {
+		return x.Interrupted
+	}
+	return 0
+}
+
 // TrafficAck says that a report has been taken. One without a number comes first: reports are welcome.
 type TrafficAck struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -542,7 +559,7 @@ const file_api_workload_traffic_proto_rawDesc = "" +
 	"\bworkload\x18\x03 \x01(\tR\bworkload\x12\x10\n" +
 	"\x03app\x18\x04 \x01(\tR\x03app\x12\x18\n" +
 	"\aversion\x18\x05 \x01(\tR\aversion\x12\x1c\n" +
-	"\tprincipal\x18\x06 \x01(\tR\tprincipal\"\x8f\x02\n" +
+	"\tprincipal\x18\x06 \x01(\tR\tprincipal\"\xc5\x02\n" +
 	"\rTrafficCounts\x12\x16\n" +
 	"\x06series\x18\x01 \x01(\rR\x06series\x12\x18\n" +
 	"\abuckets\x18\x02 \x03(\x04R\abuckets\x12\x14\n" +
@@ -554,7 +571,9 @@ const file_api_workload_traffic_proto_rawDesc = "" +
 	"\x04sent\x18\b \x01(\x04R\x04sent\x12\x1a\n" +
 	"\breceived\x18\t \x01(\x04R\breceived\x12\x16\n" +
 	"\x06denied\x18\n" +
-	" \x01(\x04R\x06denied\"$\n" +
+	" \x01(\x04R\x06denied\x12\x12\n" +
+	"\x04open\x18\v \x01(\x04R\x04open\x12 \n" +
+	"\vinterrupted\x18\f \x01(\x04R\vinterrupted\"$\n" +
 	"\n" +
 	"TrafficAck\x12\x16\n" +
 	"\x06number\x18\x01 \x01(\x04R\x06numberB+Z)isthmus.dev/isthmus/api/workload;workloadb\x06proto3"

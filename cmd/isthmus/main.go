@@ -47,6 +47,7 @@ func cliConfig() root.Config {
 	return root.Config{
 		Config: cli.Config{
 			In: os.Stdin, Out: os.Stdout, Err: os.Stderr, Env: os.Getenv, Locate: demoAdminSocket, CurrentContext: kubelist.CurrentContext,
+			KubeconfigCluster: kubelist.ClusterOf,
 		},
 		Resources: resource.Config{Analyze: analyze.Alone, Kubernetes: readCluster, Pods: kubelist.CompiledPods, Migration: readMigration},
 		BugReport: bugreport.Config{Kubernetes: kubelist.Raw, DemoLogs: demoLogs, Root: "/"},

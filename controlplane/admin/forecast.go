@@ -40,7 +40,8 @@ func (s *meshServer) Forecast(ctx context.Context, r *admin.ForecastRequest) (*a
 	answers := answered(seen)
 	out := &admin.ForecastResponse{Rest: uint32(f.Rest)}
 	for _, e := range f.Edges {
-		out.Edges = append(out.Edges, &admin.ForecastEdge{Namespace: e.Namespace, Workload: e.Workload, Host: string(e.Host), Cluster: string(e.Cluster), Before: e.Before, After: e.After})
+		out.Edges = append(out.Edges, &admin.ForecastEdge{Namespace: e.Namespace, Workload: e.Workload, Host: string(e.Host), Cluster: string(e.Cluster), Before: e.Before, After: e.After,
+			OpenBefore: e.OpenBefore, OpenAfter: e.OpenAfter})
 	}
 	for _, c := range f.Clusters {
 		out.Clusters = append(out.Clusters, &admin.ForecastCluster{Name: string(c.Name), Before: c.Before, After: c.After, Factor: c.Factor(answers[c.Name])})

@@ -290,7 +290,11 @@ func newCalls(c *stat.Calls) *admin.Calls {
 	if c == nil {
 		return nil
 	}
-	return &admin.Calls{Number: c.Number, Errors: c.Errors, Attempts: c.Attempts, Took: c.Took[:], PerSecond: c.PerSecond()}
+	sent, received := c.BytesPerSecond()
+	return &admin.Calls{
+		Number: c.Number, Errors: c.Errors, Attempts: c.Attempts, Took: c.Took[:], PerSecond: c.PerSecond(),
+		Open: c.Open, Interrupted: c.Interrupted, SentPerSecond: sent, ReceivedPerSecond: received,
+	}
 }
 
 // checkTraffic looks at whether this cluster's proxies tell what they count. heard is when one last did; zero: never.

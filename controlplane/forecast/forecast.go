@@ -44,6 +44,8 @@ type Edge struct {
 	Host                mesh.Host
 	Cluster             mesh.ClusterName // empty: nobody answers
 	Before, After       float64
+	// OpenBefore and OpenAfter are open connections and streams, now and once their clients have reconnected.
+	OpenBefore, OpenAfter float64
 }
 
 // Cluster is what all of them call there.
@@ -92,9 +94,9 @@ func (l load) sum() (all float64) {
 // Of works out what becomes of the calls in a window when before becomes after.
 func Of(before, after explain.Mesh, w telemetry.Window) Forecast {
 	self := before.Snapshot.Trust.Self
-	loads := loadsOf(w, self)
+	loads, open := loadsOf(w, self)
 	calls := slices.SortedFunc(maps.Keys(loads), func(a, b call) int {
-		return cmp.Or(cmp.Compare(loads[b].sum(), loads[a].sum()), a.compare(b))
+		return cmp.Or(cmp.Compare(loads[b].sum()+open[b].sum(), loads[a].sum()+open[a].sum()), a.compare(b))
 	})
 	var out Forecast
 	if out.Rest = max(0, len(calls)-mostCalls); out.Rest > 0 {
@@ -105,16 +107,16 @@ func Of(before, after explain.Mesh, w telemetry.Window) Forecast {
 		sums[m.Name] = &Cluster{Name: m.Name}
 	}
 	for _, c := range calls {
-		now := loads[c]
-		next, refused := c.next(before, after, now)
+		move, refused := c.next(before, after)
+		now, next, nextOpen := loads[c], move(loads[c]), move(open[c])
 		if refused != "" {
 			out.Refused = append(out.Refused, Refused{c.namespace, c.workload, c.host, refused})
 		}
-		if next[""] > now[""] && next[""] >= (1-same)*next.sum() && refused == "" && len(c.pods(after)) == 0 {
+		if (loses(now, next) || loses(open[c], nextOpen)) && refused == "" && len(c.pods(after)) == 0 {
 			unserved[c.host] = true
 		}
 		for _, name := range clusters(now, next) {
-			out.Edges = append(out.Edges, Edge{c.namespace, c.workload, c.host, name, now[name], next[name]})
+			out.Edges = append(out.Edges, Edge{c.namespace, c.workload, c.host, name, now[name], next[name], open[c][name], nextOpen[name]})
 			if sum := sums[name]; sum != nil {
 				sum.Before += now[name]
 				sum.After += next[name]
@@ -128,37 +130,53 @@ func Of(before, after explain.Mesh, w telemetry.Window) Forecast {
 	return out
 }
 
-// loadsOf are the calls that this cluster's workloads have made.
-func loadsOf(w telemetry.Window, self mesh.ClusterName) map[call]load {
-	out := map[call]load{}
+// loses reports whether all of a load would be left without a server.
+func loses(now, next load) bool { return next[""] > now[""] && next[""] >= (1-same)*next.sum() }
+
+// loadsOf returns the rates and the open connections of this cluster's workloads. Both have the same keys.
+func loadsOf(w telemetry.Window, self mesh.ClusterName) (rates, open map[call]load) {
+	rates, open = map[call]load{}, map[call]load{}
 	for _, c := range Busiest(w, self) {
-		out[c.call] = load{}
+		rate, held := load{}, load{}
 		for _, r := range c.rows {
-			out[c.call][r.Destination.Cluster] += float64(r.Requests+r.Closed) / max(1, w.Span.Seconds())
+			rate[r.Destination.Cluster] += float64(r.Ended()) / max(1, w.Span.Seconds())
+			held[r.Destination.Cluster] += float64(r.Open)
 		}
+		for _, r := range c.rows { // a connection that is too young to be reported as open, or has an earlier release's proxy
+			if to := r.Destination.Cluster; rate[to]+held[to] == 0 && r.PeakOpen == 0 {
+				held[to] = float64(max(r.Opened, 1))
+			}
+		}
+		rates[c.call], open[c.call] = rate, held
 	}
-	return out
+	return rates, open
 }
 
-// next is where a load would go. What cannot be worked out, as calls to the outside, stays where it is.
-func (c call) next(before, after explain.Mesh, now load) (next load, refused string) {
+// next returns where a load would go. What cannot be worked out, as calls to the outside, stays where it is.
+func (c call) next(before, after explain.Mesh) (move func(load) load, refused string) {
 	if pods := c.pods(before); len(pods) > 0 {
-		return withoutFailover(now, pods, c.pods(after)), ""
+		left := c.pods(after)
+		return func(now load) load { return withoutFailover(now, pods, left) }, ""
 	}
 	then, refusedBefore, err := c.shares(before)
 	if err != nil {
-		return now, ""
+		return maps.Clone[load], ""
 	}
 	soon, refused, err := c.shares(after)
 	if err != nil { // the host is gone, or the workload
-		return load{"": now.sum()}, ""
+		return func(now load) load { return load{"": now.sum()} }, ""
 	}
 	if refusedBefore != "" {
 		refused = ""
 	}
-	next, moved := load{}, now.sum()
+	return func(now load) load { return now.shift(then, soon) }, refused
+}
+
+// shift returns the load after its shares have changed.
+func (l load) shift(then, soon load) load {
+	next, moved := load{}, l.sum()
 	if alike(then, soon) {
-		next, moved = maps.Clone(now), 0
+		next, moved = maps.Clone(l), 0
 		for name := range then {
 			if _, there := soon[name]; !there { // it had no share, and got what was sent again
 				moved += next[name]
@@ -169,7 +187,7 @@ func (c call) next(before, after explain.Mesh, now load) (next load, refused str
 	for name, part := range soon {
 		next[name] += part * moved
 	}
-	return next, refused
+	return next
 }
 
 // shares are the parts that clusters get of such calls, over all instances of the workload. One that could get some has a part, of 0 perhaps.

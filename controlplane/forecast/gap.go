@@ -38,7 +38,7 @@ type Calls struct {
 func Busiest(w telemetry.Window, self mesh.ClusterName) []Calls {
 	of := map[call]*Calls{}
 	for r := range w.Rows() {
-		if r.From != self || r.Reporter != traffic.Source || r.Source.Workload == "" || r.Requests+r.Closed == 0 {
+		if r.From != self || r.Reporter != traffic.Source || r.Source.Workload == "" || !r.InUse() {
 			continue
 		}
 		c := call{r.Source.Namespace, r.Source.Workload, r.Service, r.Protocol}

@@ -82,10 +82,11 @@ func routeEdges(s *Seen) (out Set) {
 		}
 		sum := sums[k]
 		sum.Callers.add(e.Calls())
+		sum.inUse = sum.inUse || e.inUse
 		sum.Age, sum.Stale = max(sum.Age, e.Age), sum.Stale || e.Stale
 	}
 	for _, e := range sums {
-		if e.Callers.Number > 0 {
+		if e.inUse || e.Callers.Number > 0 {
 			out = append(out, keep(e))
 		}
 	}

@@ -105,7 +105,8 @@ func (c *Choice) widen(edges Set, near []int) {
 // wrong tells whether one call in a hundred fails, or more, or any got lost.
 func (e *Edge) wrong() bool {
 	calls := e.Calls()
-	return calls.Errors > 0 && 100*calls.Errors >= calls.Number || e.Lost != nil && *e.Lost > 0
+	failed := calls.Errors + calls.Interrupted
+	return failed > 0 && 100*failed >= calls.Number || e.Lost != nil && *e.Lost > 0
 }
 
 // Narrow leaves the rows that edges are made of which may be chosen, so that who asks about one service of very many does not pay for all. Both
@@ -143,6 +144,6 @@ func (c Choice) Narrow(w telemetry.Window, level Level) telemetry.Window {
 	}
 	return w.Only(func(r *telemetry.Row) bool {
 		service := ServiceOf(r.Service)
-		return service == Service{} || wanted[road{r.Source.Cluster, r.Destination.Cluster, service}]
+		return service == Service{} || r.Interrupted > 0 || wanted[road{r.Source.Cluster, r.Destination.Cluster, service}]
 	})
 }

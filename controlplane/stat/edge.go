@@ -31,7 +31,8 @@ type Edge struct {
 	// Denials are the calls that a proxy denied; nil if none were reported.
 	Denials *denials.Sum
 
-	told bool // Callers are another cluster's, or saw only the connections of the requests
+	inUse bool // see [telemetry.Row.InUse]
+	told  bool // Callers are another cluster's, or saw only the connections of the requests
 }
 
 // Calls is the number that counts: each call once, by its caller's proxy where that tells us, else by the server's.
@@ -72,7 +73,7 @@ type ends struct {
 
 // join puts together what callers and servers say of the same calls, in no order. Each edge is good only until the next.
 func join(s Seen, rows iter.Seq[*telemetry.Row], level Level) iter.Seq[*Edge] {
-	callers, servers, also := fold(rows, s.Window.Self, level)
+	callers, servers, also := fold(rows, &s.Window, level)
 	refine(callers, servers)
 	var known roads
 	aliased := roadsOf(also)
@@ -152,6 +153,10 @@ func (s *Seen) called(e *drawn, k ends, c *side) {
 	if e.Servers != nil {
 		attempts, received := e.Callers.Attempts-c.late, e.Servers.Number+early+c.unproxied
 		e.Lost = new(attempts - min(attempts, received))
+		// Servers report a connection sooner than clients, and clients of earlier releases report none.
+		e.callers.Open = max(e.callers.Open, e.servers.Open)
+		e.callers.Interrupted = max(e.callers.Interrupted, min(e.servers.Interrupted, e.callers.Number-e.callers.Errors))
+		e.inUse = e.inUse || e.callers.Open > 0
 	}
 }
 
@@ -225,6 +230,7 @@ func (s *Seen) edge(k ends, c *side) Edge {
 	e := Edge{Source: k.source.Value().party(), Destination: k.destination.Value().party(), Service: k.service.Value(), Protocol: k.protocol, MTLS: c.mtls()}
 	e.Source.Principal, e.Destination.Principal = c.source, c.destination
 	e.Age, e.Stale, _ = s.age(c.from)
+	e.inUse = c.inUse
 	return e
 }
 

@@ -23,7 +23,7 @@ type kept struct {
 	service             unique.Handle[Service]
 	protocol            mesh.Protocol
 	callers, servers    sparse.Numbers // [Calls]
-	number, lost        uint64         // number is that of [Edge.Calls]
+	number, lost        uint64         // number is that of [Edge.Calls], with the open ones
 	age                 time.Duration
 	denials             *denials.Sum
 	flags               flags
@@ -60,7 +60,7 @@ func Edges(s Seen, level Level) Set {
 		return true
 	}).Rows()
 	for e := range join(s, andBackends(rows, s.backends), level) {
-		if c := e.Calls(); c.Number > 0 || c.Attempts > 0 { // else connections that are open yet, or what was before
+		if c := e.Calls(); e.inUse || c.Number > 0 || c.Attempts > 0 { // else what was before the window
 			out = append(out, keep(e))
 		}
 	}
@@ -78,7 +78,7 @@ func Edges(s Seen, level Level) Set {
 func keep(e *Edge) kept {
 	k := kept{
 		source: unique.Make(e.Source), destination: unique.Make(e.Destination), service: unique.Make(e.Service), protocol: e.Protocol,
-		number: e.Calls().Number, age: e.Age, flags: isStale.when(e.Stale) | isTold.when(e.told) | isWrong.when(e.wrong()),
+		number: e.Calls().Number + e.Calls().Open, age: e.Age, flags: isStale.when(e.Stale) | isTold.when(e.told) | isWrong.when(e.wrong()),
 	}
 	if e.Callers != nil {
 		k.callers, k.flags = e.Callers.sparse(), k.flags|hasCallers

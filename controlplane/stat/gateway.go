@@ -45,7 +45,7 @@ func Gateways(s Seen, self mesh.ClusterName, known []Service) []Passed {
 		row(k)
 	}
 	for r := range s.Window.Rows() {
-		if r.Reporter != traffic.Passing || r.From != self {
+		if r.Reporter != traffic.Passing || r.From != s.Window.Self || r.From != self {
 			continue
 		}
 		p := row(ServiceOf(r.Service))

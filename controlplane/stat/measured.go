@@ -38,7 +38,7 @@ func Measured(w telemetry.Window, source traffic.Party, host mesh.Host, routes [
 		if r.Protocol.IsHTTP() && !slices.Contains(routes, r.Route) {
 			continue
 		}
-		n := r.Ended()
+		n := r.Ended() + r.Open
 		all += n
 		clusters[r.Destination.Cluster] += n
 		workloads[endOf(&r.Destination)] += n

@@ -81,10 +81,20 @@ type Calls struct {
 	Pace uint64
 	// Took is by [traffic.Counts].Buckets.
 	Took [len(traffic.Bounds) + 1]uint64
+	// Open are the long connections and streams at the window's end. Interrupted are the sessions among Number that the mesh cut;
+	// they are not among Errors.
+	Open, Interrupted uint64
+	// sent and received are the bytes of TCP connections, in the unit of Pace.
+	sent, received uint64
 }
 
 // PerSecond is Pace as people say it.
 func (c *Calls) PerSecond() float64 { return float64(c.Pace) / perThousand }
+
+// BytesPerSecond returns the window's mean rates of TCP bytes to and from clients.
+func (c *Calls) BytesPerSecond() (sent, received float64) {
+	return float64(c.sent) / perThousand, float64(c.received) / perThousand
+}
 
 const perThousand = 1000
 
@@ -93,18 +103,21 @@ func paceOf(r *telemetry.Row) uint64 { return uint64(math.Round(r.PerSecond * pe
 
 // sparse is c in little room; [callsOf] takes it out.
 func (c *Calls) sparse() sparse.Numbers {
-	all := [numbers]uint64{c.Number, c.Errors, c.Attempts, c.Pace}
+	all := [numbers]uint64{c.Number, c.Errors, c.Attempts, c.Pace, c.Open, c.Interrupted, c.sent, c.received}
 	copy(all[numbers-len(c.Took):], c.Took[:])
 	return sparse.Of(all[:])
 }
 
 // numbers are in Calls.
-const numbers = 4 + len(Calls{}.Took)
+const numbers = 8 + len(Calls{}.Took)
 
 func callsOf(kept sparse.Numbers) Calls {
 	var all [numbers]uint64
 	kept.To(all[:])
-	return Calls{Number: all[0], Errors: all[1], Attempts: all[2], Pace: all[3], Took: [len(Calls{}.Took)]uint64(all[4:])}
+	return Calls{
+		Number: all[0], Errors: all[1], Attempts: all[2], Pace: all[3], Open: all[4], Interrupted: all[5], sent: all[6], received: all[7],
+		Took: [len(Calls{}.Took)]uint64(all[8:]),
+	}
 }
 
 func (c *Calls) add(o *Calls) {
@@ -112,6 +125,10 @@ func (c *Calls) add(o *Calls) {
 	c.Errors += o.Errors
 	c.Attempts += o.Attempts
 	c.Pace += o.Pace
+	c.Open += o.Open
+	c.Interrupted += o.Interrupted
+	c.sent += o.sent
+	c.received += o.received
 	for i, n := range o.Took {
 		c.Took[i] += n
 	}
@@ -129,6 +146,7 @@ type side struct {
 	early, late         uint64         // see [telemetry.Row]
 	unproxied           uint64         // calls that a pod without our proxy has served
 	from                mesh.ClusterName
+	inUse               bool   // see [telemetry.Row.InUse]
 	told                bool   // by another cluster
 	routed              bool   // some calls asked for another service, see [andBackends]
 	inspected           bool   // the server saw requests in these connections
@@ -155,8 +173,9 @@ func (s *side) mtls() *bool {
 }
 
 // fold adds up what each side of all calls has counted.
-func fold(rows iter.Seq[*telemetry.Row], self mesh.ClusterName, level Level) (callers, servers map[ends]*side, also aliases) {
+func fold(rows iter.Seq[*telemetry.Row], w *telemetry.Window, level Level) (callers, servers map[ends]*side, also aliases) {
 	callers, servers, also = map[ends]*side{}, map[ends]*side{}, aliases{}
+	cut, perByte := interruptions{}, perThousand/max(1, w.Span.Seconds())
 	for r := range rows {
 		if r.Denial.Reason != "" {
 			continue
@@ -164,6 +183,7 @@ func fold(rows iter.Seq[*telemetry.Row], self mesh.ClusterName, level Level) (ca
 		of := callers
 		switch r.Reporter {
 		case traffic.Passing:
+			cut.add(r, nil)
 			continue
 		case traffic.Destination:
 			of = servers
@@ -171,7 +191,7 @@ func fold(rows iter.Seq[*telemetry.Row], self mesh.ClusterName, level Level) (ca
 		k := level.ends(&r.Series)
 		one := of[k]
 		if one == nil {
-			one = &side{from: r.From, told: r.From != self}
+			one = &side{from: r.From, told: r.From != w.Self}
 			of[k] = one
 		}
 		one.routed = one.routed || r.Backend != "" && r.Backend == r.Service
@@ -179,7 +199,12 @@ func fold(rows iter.Seq[*telemetry.Row], self mesh.ClusterName, level Level) (ca
 			also.add(r, k)
 		}
 		number := r.Ended()
-		calls := Calls{Number: number, Attempts: r.Tried(&r.Counts), Pace: paceOf(r), Took: r.Buckets}
+		calls := Calls{Number: number, Attempts: r.Tried(&r.Counts), Pace: paceOf(r), Took: r.Buckets, Open: r.Open}
+		inUse := r.InUse()
+		if inUse {
+			one.inUse, calls.sent, calls.received = true, uint64(float64(r.Sent)*perByte), uint64(float64(r.Received)*perByte)
+		}
+		cut.add(r, one)
 		if r.Failed() {
 			calls.Errors = number
 		}
@@ -192,7 +217,8 @@ func fold(rows iter.Seq[*telemetry.Row], self mesh.ClusterName, level Level) (ca
 			one.source, one.destination = cmp.Or(one.source, r.Source.Principal), cmp.Or(one.destination, r.Destination.Principal)
 		}
 		switch {
-		case number == 0 || r.Failed():
+		case !inUse || number > 0 && r.Failed():
+		case r.Reporter == traffic.Source && r.Destination.Principal == "" && !reached(r):
 		case r.Reporter == traffic.Source:
 			one.certified, one.clear = one.certified || r.Destination.Principal != "", one.clear || r.Destination.Principal == "" && r.Source.Workload != "" // other clusters report no principals
 		case r.Source.Cluster != "": // which is known by the certificate alone
@@ -201,7 +227,13 @@ func fold(rows iter.Seq[*telemetry.Row], self mesh.ClusterName, level Level) (ca
 			one.clear = true
 		}
 	}
+	cut.attribute()
 	return callers, servers, also
+}
+
+// reached reports whether a client's row shows a server. A call that ended during its handshake has no principal either.
+func reached(r *telemetry.Row) bool {
+	return r.Opened+r.Sent+r.PeakOpen > 0 || r.Requests > 0 && !r.Unreached()
 }
 
 // unproxied reports whether a client's calls reached a pod that does not report them. Such a pod presents a

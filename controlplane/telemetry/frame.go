@@ -25,7 +25,9 @@ const (
 	colDenied
 	colUnnamed
 	colRefused
-	columns
+	colInterrupted
+	colOpen // a gauge, see cells.add
+	columns // at most 32, see block.encode
 )
 
 // ends tells whether a column counts calls that have ended.
@@ -40,6 +42,15 @@ const most = 1 << 48
 // cells are counts by column.
 type cells [columns]uint64
 
+// add adds n to a column. A gauge keeps its highest value.
+func (v *cells) add(column int, n uint64) {
+	if column == colOpen {
+		v[column] = max(v[column], n)
+	} else {
+		v[column] += n
+	}
+}
+
 // pack refuses counts that cannot be true: of a counter that has fallen, for example.
 func pack(c *traffic.Counts) (v cells, ok bool) {
 	var inBuckets uint64
@@ -49,7 +60,7 @@ func pack(c *traffic.Counts) (v cells, ok bool) {
 	}
 	v[colBeyond] = c.Requests - min(c.Requests, inBuckets)
 	v[colAttempts], v[colOpened], v[colClosed], v[colSent], v[colReceived] = c.Attempts, c.Opened, c.Closed, c.Sent, c.Received
-	v[colDenied] = c.Denied
+	v[colDenied], v[colInterrupted], v[colOpen] = c.Denied, c.Interrupted, c.Open
 	if !(c.Milliseconds >= 0 && c.Milliseconds < most/timeUnit) {
 		return v, false
 	}
@@ -70,7 +81,7 @@ func (v *cells) counts() (c traffic.Counts) {
 	}
 	c.Milliseconds = float64(v[colTime]) / timeUnit
 	c.Attempts, c.Opened, c.Closed, c.Sent, c.Received = v[colAttempts], v[colOpened], v[colClosed], v[colSent], v[colReceived]
-	c.Denied = v[colDenied]
+	c.Denied, c.Interrupted = v[colDenied], v[colInterrupted]
 	return c
 }
 
@@ -222,7 +233,7 @@ func (p records) read(cell func(row, column int, n uint64)) {
 }
 
 // addTo adds what they say to a block.
-func (p records) addTo(b *block) { p.read(func(row, column int, n uint64) { b[row][column] += n }) }
+func (p records) addTo(b *block) { p.read(func(row, column int, n uint64) { b[row].add(column, n) }) }
 
 // merge appends the sum of the records of one block. Most blocks have moved in one of several times alone: those are copied.
 func merge(data records, all ...records) records {

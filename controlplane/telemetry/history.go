@@ -73,7 +73,7 @@ func (q *Queries) History(ctx context.Context, now time.Time, d time.Duration) (
 	w.rows = func(yield func(*Row) bool) {
 		for _, rows := range []func(func(*Row) bool){recent, slices.Values(older)} {
 			for r := range rows {
-				row := Row{From: r.From, Series: r.Series, Counts: r.Counts, PerSecond: float64(r.Ended()) / seconds}
+				row := Row{From: r.From, Series: r.Series, Counts: r.Counts, PeakOpen: r.PeakOpen, PerSecond: float64(r.Ended()) / seconds}
 				if row.From == self && !yield(&row) {
 					return
 				}

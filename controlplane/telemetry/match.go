@@ -7,6 +7,7 @@ import (
 	"github.com/prometheus/common/model"
 	"github.com/prometheus/prometheus/model/labels"
 
+	"isthmus.dev/isthmus/controlplane/telemetry/internal/edgeview"
 	"isthmus.dev/isthmus/mesh/traffic"
 )
 
@@ -70,6 +71,8 @@ func (s *Store) match(ctx context.Context, matchers []*labels.Matcher, yield fun
 	}
 	of, series := make([]traffic.Label, 0, 32), traffic.Series{}
 	other := func(m *labels.Matcher) bool { return !m.Matches(series.Plain(m.Name)) }
+	edges, self := edgeview.Selected(ctx), s.self()
+	servers := slices.ContainsFunc(first, func(m *labels.Matcher) bool { return m.Name == "reporter" && !m.Matches(traffic.Source.String()) })
 	return s.each(func(row *found) error {
 		of = of[:0]
 		for j := range wanted {
@@ -80,7 +83,8 @@ func (s *Store) match(ctx context.Context, matchers []*labels.Matcher, yield fun
 			if len(of) == 0 {
 				of = append(of, traffic.Label{Name: clusterLabel, Value: string(row.ident.from.Value())})
 				if m.of != ofLosses {
-					if series = row.ident.series(); slices.ContainsFunc(first, other) {
+					series = row.ident.series()
+					if edges && !edgeview.Apply(&series, row.ident.from.Value(), self, servers) || slices.ContainsFunc(first, other) {
 						break // most rows are of no interest to most questions, and to make all labels takes longer than all else
 					}
 					of = series.AppendLabels(of)

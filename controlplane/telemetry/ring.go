@@ -105,7 +105,7 @@ func (r *ring) add(at int64, id ident, origin mesh.ClusterName, text int, v *cel
 		r.open[place/blockRows] = open
 	}
 	for i, n := range v {
-		open[place%blockRows][i] += n
+		open[place%blockRows].add(i, n)
 	}
 }
 
@@ -139,7 +139,7 @@ func (r *ring) settle() {
 				sum = block{}
 			}
 			for i, c := range l.cells {
-				sum[l.place%blockRows][i] += c
+				sum[l.place%blockRows].add(i, c)
 			}
 		}
 		f.append(&sum)

@@ -18,6 +18,7 @@ import (
 
 	"golang.org/x/sync/semaphore"
 
+	"isthmus.dev/isthmus/controlplane/internal/opencount"
 	"isthmus.dev/isthmus/federation/observe"
 	"isthmus.dev/isthmus/mesh"
 	"isthmus.dev/isthmus/mesh/traffic"
@@ -48,6 +49,7 @@ type Store struct {
 	heard       map[mesh.ClusterName]time.Time
 	// own is what only this cluster can make rows of; others is all in which a name comes from another cluster.
 	own, others ring
+	open        opencount.Table
 
 	page page // has a lock of its own
 
@@ -58,6 +60,7 @@ type Store struct {
 func New(self func() mesh.ClusterName) *Store {
 	s := &Store{self: self, Served: observe.NewTally(time.Now()), heard: map[mesh.ClusterName]time.Time{}, own: newRing(ownBytes, ownRows), others: newRing(otherBytes, largestPeer)}
 	s.queries = semaphore.NewWeighted(queryMemory)
+	s.open = opencount.Table{}
 	s.others.scattered = true // a thousand clusters tell of themselves every ten seconds
 	return s
 }
@@ -97,16 +100,24 @@ func (s *Store) read() {
 // add needs mu.
 func (s *Store) add(now time.Time, from mesh.ClusterName, series traffic.Series, c traffic.Counts) {
 	text := canonical(&series)
-	v, ok := pack(&c)
-	self := s.self()
-	if from == self {
+	s.hear(now, from)
+	if from == s.self() {
+		if s.unfinishedHandshakes(from, &series, &c) {
+			return
+		}
 		s.Served.Add(now, &series, &c)
 	}
+	s.put(now, from, series, text, &c)
+}
+
+// put stores the counts of a canonical series, whose names have text bytes. It needs mu.
+func (s *Store) put(now time.Time, from mesh.ClusterName, series traffic.Series, text int, c *traffic.Counts) {
+	v, ok := pack(c)
+	self := s.self()
 	origin := from
 	if from == self && series.Reporter == traffic.Destination {
 		origin = series.Source.Cluster // callers say what they are called
 	}
-	s.hear(now, from)
 	if !ok || text > longestText {
 		s.lose(from, colRefused)
 		return
@@ -154,8 +165,11 @@ func (s *Store) hear(now time.Time, from mesh.ClusterName) {
 	}
 	s.heard[from] = now
 	at := s.at(now)
-	s.own.advance(at)
-	s.others.advance(at)
+	if at > s.own.now {
+		s.own.advance(at)
+		s.others.advance(at)
+		s.sampleOpen(now)
+	}
 }
 
 // at is the step of a time.

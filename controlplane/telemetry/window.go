@@ -36,6 +36,8 @@ type Row struct {
 	// PerSecond is how often such calls ended lately: the mean of the window, but without the time before they began. Where they
 	// have stopped it is 0. Of more than two minutes it is the mean.
 	PerSecond float64
+	// PeakOpen is the highest value of Open in the window. Open itself is the value at its end.
+	PeakOpen uint64
 }
 
 // Rows goes through what was counted, in no order; who has counted nothing is left out. Of a large mesh they would take tens of megabytes at
@@ -138,10 +140,15 @@ type view struct {
 	steps
 	frames []frame
 	idents []ident // by place
+	// last is the step from which gauges count as those of the window's end. It allows for a step or two without reports.
+	last int64
 }
 
 func (r *ring) view(s steps) view {
-	v := view{steps: s, idents: make([]ident, len(r.rows))}
+	v := view{steps: s, idents: make([]ident, len(r.rows)), last: s.now - 2}
+	if r.now < s.end {
+		v.last = max(v.last, r.now)
+	}
 	for i := range r.rows {
 		v.idents[i] = r.rows[i].ident
 	}
@@ -160,6 +167,7 @@ func (r *ring) view(s steps) view {
 func (v *view) rows(yield func(*Row) bool) bool {
 	var sum [blockRows]counted
 	var runs [blockRows]run
+	var open [blockRows]uint64
 	var out Row
 	for first := 0; first < len(v.idents); first += blockRows {
 		moved := false
@@ -169,9 +177,11 @@ func (v *view) rows(yield func(*Row) bool) bool {
 				part := v.part(f.begin)
 				var ended [blockRows]uint64
 				all.read(func(row, column int, n uint64) {
-					sum[row][part][column] += n
+					sum[row][part].add(column, n)
 					if ends(column) {
 						ended[row] += n
+					} else if column == colOpen && part > 0 && f.end > v.last {
+						open[row] = n
 					}
 				})
 				if part > 0 && v.span <= lately {
@@ -190,14 +200,16 @@ func (v *view) rows(yield func(*Row) bool) bool {
 				continue
 			}
 			before, in, late := sum[j][0].counts(), sum[j][1].counts(), sum[j][2].counts()
-			calls := runs[j]
-			sum[j], runs[j] = counted{}, run{}
+			calls, peak := runs[j], max(sum[j][1][colOpen], sum[j][2][colOpen])
+			in.Open = open[j]
+			sum[j], runs[j], open[j] = counted{}, run{}, 0
 			id := &v.idents[first+j]
 			if id.lost() {
 				continue
 			}
 			in.Add(late)
 			out = Row{From: id.from.Value(), Series: id.series(), Counts: in, Early: before.Ended(), PerSecond: calls.perSecond(in.Ended(), &v.steps)}
+			out.PeakOpen = peak
 			if out.Late = out.Tried(&late); !yield(&out) {
 				return false
 			}

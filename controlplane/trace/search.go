@@ -81,8 +81,25 @@ func (q *Query) matches(s *Summary, spans []traffic.Span) bool {
 		return (q.Service == "" || q.Service == string(s.Service) || inMesh && q.Service == name.Name) &&
 			(q.Namespace == "" || inMesh && q.Namespace == name.Namespace) &&
 			(q.Workload == "" || q.Workload == s.Source.Workload || q.Workload == s.Destination.Workload) &&
-			(q.Process == "" || q.Process == s.Process()) && (q.Operation == "" || q.Operation == s.Name()) && q.tagged(&s)
+			(q.Operation == "" || q.Operation == s.Name()) && q.seenBy(s)
 	})
+}
+
+// seenBy reports whether a span has the query's process and tags. A span about a call to or from another cluster also stands
+// for its counterpart there, which this cluster does not store.
+func (q *Query) seenBy(s traffic.Span) bool {
+	if (q.Process == "" || q.Process == s.Process()) && q.tagged(&s) {
+		return true
+	}
+	if peer := s.Peer().Cluster; peer == "" || peer == s.Self().Cluster {
+		return false
+	}
+	if s.Reporter == traffic.Destination {
+		s.Reporter = traffic.Source
+	} else {
+		s.Reporter = traffic.Destination
+	}
+	return q.Process == s.Process() && q.tagged(&s)
 }
 
 // clusterTag is Istio's tag for the cluster that reported a span. Kiali adds it to every search, with the value unnamedCluster

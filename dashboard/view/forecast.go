@@ -27,6 +27,9 @@ type Moved struct {
 	Cluster  string  `json:"cluster"` // empty: nobody answers
 	Before   float64 `json:"before"`
 	After    float64 `json:"after"`
+	// Open connections and streams.
+	OpenBefore float64 `json:"openBefore,omitempty"`
+	OpenAfter  float64 `json:"openAfter,omitempty"`
 }
 
 // NotLetIn is a call that would be refused.
@@ -43,8 +46,9 @@ func ForecastOf(r *admin.ForecastResponse) Forecast {
 		out.Clusters = append(out.Clusters, ForecastCluster{c.GetName(), c.GetBefore(), c.GetAfter(), c.Factor})
 	}
 	for _, e := range r.GetEdges() {
-		if e.GetBefore() != e.GetAfter() {
-			out.Moved = append(out.Moved, Moved{e.GetNamespace() + "/" + e.GetWorkload(), e.GetHost(), e.GetCluster(), e.GetBefore(), e.GetAfter()})
+		if e.GetBefore() != e.GetAfter() || e.GetOpenBefore() != e.GetOpenAfter() {
+			out.Moved = append(out.Moved, Moved{e.GetNamespace() + "/" + e.GetWorkload(), e.GetHost(), e.GetCluster(), e.GetBefore(), e.GetAfter(),
+				e.GetOpenBefore(), e.GetOpenAfter()})
 		}
 	}
 	for _, c := range r.GetRefused() {

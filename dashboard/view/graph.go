@@ -38,6 +38,7 @@ type Node struct {
 	RPS       float64 `json:"rps"` // of calls to it that are on the map
 	Healthy   *uint32 `json:"healthy"`
 	Total     *uint32 `json:"total"`
+	sessions
 }
 
 // nodes are those of a graph, by ID.
@@ -118,6 +119,7 @@ func GraphOf(edges *admin.EdgesResponse, known Services, in string, missed *admi
 	for _, r := range every {
 		to := found[r.To]
 		to.RPS += r.RPS
+		to.sessions = sessions{to.Open + r.Open, to.Interrupted + r.Interrupted, to.BytesPerSecond + r.BytesPerSecond}
 		to.Health = worst(cmp.Or(to.Health, Well), r.Health)
 	}
 	out := Graph{Nodes: []Node{}, Rest: rest + int(edges.GetRest())}
@@ -138,7 +140,7 @@ func (g *Graph) keep(roads []Road) {
 		return slices.Index(order, h)
 	}
 	slices.SortFunc(g.Nodes, func(a, b Node) int {
-		return cmp.Or(cmp.Compare(at(a.Health), at(b.Health)), cmp.Compare(b.RPS, a.RPS), strings.Compare(a.ID, b.ID))
+		return cmp.Or(cmp.Compare(at(a.Health), at(b.Health)), cmp.Compare(b.RPS, a.RPS), cmp.Compare(b.Open, a.Open), strings.Compare(a.ID, b.ID))
 	})
 	g.Beyond = max(0, len(g.Nodes)-mostNodes)
 	g.Nodes = g.Nodes[:len(g.Nodes)-g.Beyond]

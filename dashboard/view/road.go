@@ -24,6 +24,7 @@ type Road struct {
 	Refused  *uint64 `json:"refused"` // errors that servers have answered with
 	Where    Where   `json:"where"`
 	denials
+	sessions
 }
 
 // Where is what part of the way failing calls did not get over.
@@ -86,7 +87,7 @@ func (n network) roads(most int, gone func(place string) bool) (out []Road, rest
 		out = append(out, s.road(gone))
 	}
 	if len(out) > most {
-		slices.SortFunc(out, func(a, b Road) int { return cmp.Or(cmp.Compare(b.Requests, a.Requests), a.compare(&b)) })
+		slices.SortFunc(out, func(a, b Road) int { return cmp.Or(cmp.Compare(b.Requests+b.Open, a.Requests+a.Open), a.compare(&b)) })
 		kept := out[:most:most]
 		for _, r := range out[most:] {
 			if r.Health != Well && len(kept) < 2*most {
@@ -106,7 +107,7 @@ func (r *Road) compare(o *Road) int {
 func (s *stretch) road(gone func(string) bool) Road {
 	c := s.calls.shown()
 	r := Road{From: s.from, To: s.to, Requests: s.calls.Number, Errors: s.calls.Errors, Lost: s.lost, P99Ms: c.P99Ms, Health: healthOf(c)}
-	r.denials = c.denials
+	r.denials, r.sessions = c.denials, c.sessions
 	if c.RPS != nil {
 		r.RPS = *c.RPS
 	}

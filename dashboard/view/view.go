@@ -21,6 +21,14 @@ type Calls struct {
 	P50Ms       *float64 `json:"p50Ms"`
 	P99Ms       *float64 `json:"p99Ms"`
 	denials
+	sessions
+}
+
+// sessions describes long connections and streams, and the bytes of TCP.
+type sessions struct {
+	Open           uint64  `json:"openConnections,omitempty"`
+	Interrupted    uint64  `json:"interrupted,omitempty"` // sessions that the mesh cut
+	BytesPerSecond float64 `json:"bytesPerSecond,omitempty"`
 }
 
 // sum adds up calls; what nobody knows stays unknown.
@@ -39,6 +47,10 @@ func (s *sum) add(c *admin.Calls) {
 	s.Errors += c.GetErrors()
 	s.Attempts += c.GetAttempts()
 	s.PerSecond += c.GetPerSecond()
+	s.Open += c.GetOpen()
+	s.Interrupted += c.GetInterrupted()
+	s.SentPerSecond += c.GetSentPerSecond()
+	s.ReceivedPerSecond += c.GetReceivedPerSecond()
 	if s.Took == nil {
 		s.Took = make([]uint64, len(traffic.Bounds)+1)
 	}
@@ -52,9 +64,9 @@ func (s *sum) shown() Calls {
 		return Calls{}
 	}
 	out := Calls{Requests: &s.Number, RPS: &s.PerSecond, Errors: &s.Errors, P50Ms: quantile(s.Took, 0.5), P99Ms: quantile(s.Took, 0.99)}
-	out.denials = s.denials
+	out.denials, out.sessions = s.denials, sessions{s.Open, s.Interrupted, s.SentPerSecond + s.ReceivedPerSecond}
 	if s.Number > 0 {
-		out.SuccessRate = new(1 - float64(s.Errors)/float64(s.Number))
+		out.SuccessRate = new(1 - float64(s.Errors+s.Interrupted)/float64(s.Number))
 	}
 	return out
 }

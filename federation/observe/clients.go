@@ -33,11 +33,12 @@ type clientCount struct {
 	clientKey
 	clientTotal
 	minute, begun uint64 // as in Served
+	open          uint64
 }
 
 // addClient needs mu.
-func (t *Tally) addClient(at int64, key clientKey, more *Count) {
-	if key.source.Cluster == "" || key.source.Workload == "" || more.calls() == 0 {
+func (t *Tally) addClient(at int64, key clientKey, more *Count, open uint64) {
+	if key.source.Cluster == "" || key.source.Workload == "" || more.calls()+open == 0 {
 		return
 	}
 	key.source.Version, key.source.Principal = "", ""
@@ -48,13 +49,14 @@ func (t *Tally) addClient(at int64, key clientKey, more *Count) {
 		t.clients[key] = &row{begun: t.number}
 	}
 	t.clients[key].add(at, &Count{Closed: more.calls(), Failed: more.Failed})
+	t.addOpen(at, t.clients[key], open)
 }
 
 // clientsBefore needs mu. Its arguments are those of row.before.
 func (t *Tally) clientsBefore(end, last int64) (out []clientCount) {
 	for key, r := range t.clients {
 		count, minute := r.before(end, last)
-		out = append(out, clientCount{key, clientTotal{count.Closed, count.Failed}, minute, r.begun})
+		out = append(out, clientCount{key, clientTotal{count.Closed, count.Failed}, minute, r.begun, count.open})
 	}
 	slices.SortFunc(out, func(a, b clientCount) int { return cmp.Compare(b.minute, a.minute) })
 	return out
@@ -84,7 +86,7 @@ func (m *Moment) visibleClients(viewer mesh.ClusterName, served []int, seen []by
 		}
 		client := &pb.Client{
 			Service: uint32(place), Cluster: string(c.source.Cluster), Namespace: c.source.Namespace, Workload: c.source.Workload,
-			App: c.source.App, Calls: c.calls, Failed: c.failed, Fresh: m.fresh(c.begun),
+			App: c.source.App, Calls: c.calls, Failed: c.failed, Fresh: m.fresh(c.begun), Open: c.open,
 		}
 		room -= proto.Size(client) + 3
 		if room < 0 {
@@ -107,9 +109,9 @@ func (r *reading) clientsByPlace(d *pb.Digest) map[int][]*pb.Client {
 }
 
 // client appends the rows of a client's calls since the last summary, and subtracts them from succeeded and failed, the new
-// calls of its cluster. Naming clients therefore never changes a service's or a cluster's totals.
+// calls of its cluster; likewise open. Naming clients therefore never changes a service's or a cluster's totals.
 func (r *reading) client(rows []Row, s traffic.Series, service mesh.ServiceName, c *pb.Client, number uint64,
-	succeeded, failed *uint64) []Row {
+	succeeded, failed, open *uint64) []Row {
 	s.Source.Namespace, s.Source.Workload, s.Source.App = c.Namespace, c.Workload, c.App
 	key := clientKey{service, s.Protocol, s.Source}
 	if _, twice := r.totals[key]; twice || c.Workload == "" || s.Validate() != nil {
@@ -120,6 +122,9 @@ func (r *reading) client(rows []Row, s traffic.Series, service mesh.ServiceName,
 		r.totals = map[clientKey]clientTotal{}
 	}
 	r.totals[key] = clientTotal{c.Calls, c.Failed}
+	if n := min(c.Open, *open); n > 0 {
+		rows, *open = append(rows, Row{s, traffic.Counts{Open: n}}), *open-n
+	}
 	last, known := r.clients[key]
 	switch {
 	case r.restarted || r.isNew(number, c.Fresh) && !r.past: // the exporter forgets idle rows, so a known one can be new too

@@ -67,7 +67,7 @@ func (m *Moment) For(viewer mesh.ClusterName) (digest *pb.ObserveResponse, whole
 		}
 	}
 	if len(own.Services) > 0 {
-		own.Fresh = trimmed(own.Fresh)
+		trim(own)
 		d.Callers = []*pb.Caller{own}
 	}
 	d.Denials = m.denials(viewer, common.served, seen)
@@ -85,6 +85,7 @@ func (m *Moment) For(viewer mesh.ClusterName) (digest *pb.ObserveResponse, whole
 func (m *Moment) add(to *pb.Caller, place int, c Called) {
 	to.Services, to.Calls, to.Failed = append(to.Services, uint32(place)), append(to.Calls, c.Calls), append(to.Failed, c.Failed)
 	to.Fresh = append(to.Fresh, m.fresh(c.Begun))
+	to.Open, to.Sent, to.Received = append(to.Open, c.open), append(to.Sent, c.sent), append(to.Received, c.received)
 }
 
 // longFresh is for how many digests a count is told to be new: a viewer that has missed more begins anew with it.
@@ -97,12 +98,16 @@ func (m *Moment) fresh(begun uint64) uint32 {
 	return 0
 }
 
+func trim(c *pb.Caller) {
+	c.Fresh, c.Open, c.Sent, c.Received = trimmed(c.Fresh), trimmed(c.Open), trimmed(c.Sent), trimmed(c.Received)
+}
+
 // trimmed leaves out a list that says nothing.
-func trimmed(fresh []uint32) []uint32 {
-	if slices.Max(fresh) == 0 {
+func trimmed[T uint32 | uint64](list []T) []T {
+	if slices.Max(list) == 0 {
 		return nil
 	}
-	return fresh
+	return list
 }
 
 func encode(m proto.Message) []byte {
@@ -164,7 +169,7 @@ func (m *Moment) with(services []*pb.Service, shown []int, seen []byte, rest int
 		}
 	}
 	for _, c := range d.Callers {
-		c.Fresh = trimmed(c.Fresh)
+		trim(c)
 	}
 	return encode(d)
 }
@@ -173,6 +178,7 @@ func (m *Moment) with(services []*pb.Service, shown []int, seen []byte, rest int
 func (m *Moment) service(s *Served) *pb.Service {
 	out := &pb.Service{
 		Protocol: protocols[s.Protocol], Fresh: m.fresh(s.Begun), Failed: s.Failed, Opened: s.Opened, Closed: s.Closed, Sent: s.Sent, Received: s.Received,
+		Open: s.open, Interrupted: s.interrupted, InterruptedAtGateway: s.atGateway,
 	}
 	if _, listed := m.Exporter.Catalogue.place(s.Service); !listed {
 		out.Namespace, out.Name = s.Service.Namespace, s.Service.Name
@@ -190,9 +196,13 @@ func (m *Moment) fit(services []*pb.Service, shown []int, seen []byte, room int)
 	slices.SortStableFunc(busy, func(a, b int) int { return cmp.Compare(m.Served[b].Minute, m.Served[a].Minute) })
 	room -= headSize
 	for n, i := range busy {
-		room -= proto.Size(services[i]) + 3 + callSize
+		perCaller := callSize
+		if m.Served[i].Protocol == mesh.TCP {
+			perCaller *= 2 // with its bytes
+		}
+		room -= proto.Size(services[i]) + 3 + perCaller
 		if sight(seen[i]) >= open {
-			room -= callSize * len(m.Served[i].Callers)
+			room -= perCaller * len(m.Served[i].Callers)
 		}
 		if room < 0 {
 			busy = busy[:n]

@@ -61,7 +61,7 @@ type Reader struct {
 	incarnation uint64
 	number      uint64
 	moved       int  // how many rows the last digest gave: the next will have about as many
-	held        held // of what is served without Other: all together. Of callers only Closed and Failed
+	held        held // of what is served without Other: all together. Of callers only Closed, Failed and the bytes
 	named       map[mesh.ServiceName]bool
 	denied      map[traffic.Series]uint64 // the totals in the last digest
 	clients     map[clientKey]clientTotal // likewise
@@ -155,7 +155,9 @@ func (r *reading) services(d *pb.Digest, catalogue *Names) (hosts []mesh.Host) {
 		if listed {
 			host = key.Service.ClusterSetHost()
 		}
-		r.split(key, host, r.since(key, count, d.Number, s.Fresh), callers[i], clients[i], d.Number)
+		more := r.since(key, count, d.Number, s.Fresh)
+		more.open = count.open
+		r.split(key, host, more, callers[i], clients[i], d.Number)
 		if hosts != nil {
 			hosts[i] = host
 		}
@@ -166,6 +168,7 @@ func (r *reading) services(d *pb.Digest, catalogue *Names) (hosts []mesh.Host) {
 // countOf is what a service has in a digest; false: it cannot be right.
 func countOf(s *pb.Service) (Count, bool) {
 	count := Count{Failed: s.Failed, Opened: s.Opened, Closed: s.Closed, Sent: s.Sent, Received: s.Received}
+	count.open, count.interrupted, count.atGateway = s.Open, s.Interrupted, s.InterruptedAtGateway
 	if int(s.First)+len(s.Buckets) > len(count.Buckets) || s.First > uint32(len(count.Buckets)) {
 		return count, false
 	}
@@ -194,24 +197,34 @@ func (r *reading) split(key Key, host mesh.Host, all Count, callers []caller, cl
 	rows := r.rows[:0]
 	for _, c := range callers {
 		key.Other = c.cluster
-		more := r.since(key, Count{Closed: c.calls, Failed: c.failed}, number, c.fresh)
+		more := r.since(key, Count{Closed: c.calls, Failed: c.failed, Sent: c.sent, Received: c.received}, number, c.fresh)
 		// One digest is of one moment, so a caller has no more than there are.
 		bad := min(more.Failed, more.Closed, failed)
 		well := min(more.Closed-bad, good)
 		good, failed = good-well, failed-bad
+		part := traffic.Counts{Open: min(c.open, all.open), Sent: min(more.Sent, all.Sent), Received: min(more.Received, all.Received)}
+		all.open, all.Sent, all.Received = all.open-part.Open, all.Sent-part.Sent, all.Received-part.Received
 		series.Source.Cluster = c.cluster
 		for _, client := range clients {
 			if mesh.ClusterName(client.Cluster) == c.cluster {
-				rows = r.client(rows, series, key.Service, client, number, &well, &bad)
+				rows = r.client(rows, series, key.Service, client, number, &well, &bad, &part.Open)
 			}
 		}
 		rows = ended(rows, series, well, bad)
+		if part.Open+part.Sent+part.Received > 0 {
+			rows = append(rows, Row{series, part})
+		}
 	}
 	series.Source.Cluster = ""
 	rows = ended(rows, series, good, failed)
 	deal(rows, all.Buckets)
+	if all.open > 0 {
+		rows = append(rows, Row{series, traffic.Counts{Open: all.open}})
+	}
 	if key.Protocol == mesh.TCP {
-		rows = append(rows, Row{series, traffic.Counts{Opened: all.Opened, Sent: all.Sent, Received: all.Received}})
+		rows = append(rows, Row{series, traffic.Counts{Opened: all.Opened, Sent: all.Sent, Received: all.Received, Interrupted: all.interrupted}})
+		series.Reporter = traffic.Passing
+		rows = append(rows, Row{series, traffic.Counts{Interrupted: all.atGateway}})
 	}
 	r.add(rows)
 	r.rows = rows
@@ -320,6 +333,8 @@ type caller struct {
 	cluster       mesh.ClusterName
 	calls, failed uint64
 	fresh         uint32
+
+	open, sent, received uint64
 }
 
 // callers sorts what is said of callers by the service's place in the digest. Who is no member is nobody.
@@ -338,6 +353,7 @@ func (r *reading) callers(d *pb.Digest) map[int][]caller {
 		known[name] = true
 		for i, service := range c.Services {
 			one := caller{cluster: name, calls: c.Calls[i], failed: c.Failed[i]}
+			one.open, one.sent, one.received = orZero(c.Open, i), orZero(c.Sent, i), orZero(c.Received, i)
 			if len(c.Fresh) > 0 {
 				one.fresh = c.Fresh[i]
 			}
@@ -345,4 +361,12 @@ func (r *reading) callers(d *pb.Digest) map[int][]caller {
 		}
 	}
 	return out
+}
+
+// orZero returns an element of a list that the sender may omit.
+func orZero(list []uint64, i int) uint64 {
+	if i < len(list) {
+		return list[i]
+	}
+	return 0
 }

@@ -43,19 +43,24 @@ type Count struct {
 	Attempts uint64
 	// Opened and Closed are connections of TCP, Sent and Received bytes of those that have closed.
 	Opened, Closed, Sent, Received uint64
+	// interrupted are the sessions that these proxies cut, and atGateway those that the east-west gateways cut.
+	interrupted, atGateway uint64
+	// open is a gauge. Only a Counted has it, and neither sparse nor since.
+	open uint64
 }
 
 // sparse is c in little room; unpack takes it out.
 func (c *Count) sparse() sparse.Numbers {
-	all := [6 + len(c.Buckets)]uint64{c.Failed, c.Attempts, c.Opened, c.Closed, c.Sent, c.Received}
-	copy(all[6:], c.Buckets[:])
+	all := [8 + len(c.Buckets)]uint64{c.Failed, c.Attempts, c.Opened, c.Closed, c.Sent, c.Received, c.interrupted, c.atGateway}
+	copy(all[8:], c.Buckets[:])
 	return sparse.Of(all[:])
 }
 
 func unpack(kept sparse.Numbers) Count {
-	var all [6 + len(Count{}.Buckets)]uint64
+	var all [8 + len(Count{}.Buckets)]uint64
 	kept.To(all[:])
-	return Count{Failed: all[0], Attempts: all[1], Opened: all[2], Closed: all[3], Sent: all[4], Received: all[5], Buckets: [len(Count{}.Buckets)]uint64(all[6:])}
+	return Count{Failed: all[0], Attempts: all[1], Opened: all[2], Closed: all[3], Sent: all[4], Received: all[5],
+		interrupted: all[6], atGateway: all[7], Buckets: [len(Count{}.Buckets)]uint64(all[8:])}
 }
 
 // add adds o.
@@ -69,6 +74,9 @@ func (c *Count) add(o *Count) {
 	c.Closed += o.Closed
 	c.Sent += o.Sent
 	c.Received += o.Received
+	c.interrupted += o.interrupted
+	c.atGateway += o.atGateway
+	c.open += o.open
 }
 
 // since is what has come since o; false: some of it has fallen.
@@ -80,12 +88,13 @@ func (c *Count) since(o *Count) (d Count, ok bool) {
 	}
 	d.Failed, d.Attempts, d.Opened, d.Closed = c.Failed-o.Failed, c.Attempts-o.Attempts, c.Opened-o.Opened, c.Closed-o.Closed
 	d.Sent, d.Received = c.Sent-o.Sent, c.Received-o.Received
-	return d, ok
+	d.interrupted, d.atGateway = c.interrupted-o.interrupted, c.atGateway-o.atGateway
+	return d, ok && c.interrupted >= o.interrupted && c.atGateway >= o.atGateway
 }
 
 // largest is the largest of the numbers.
 func (c *Count) largest() uint64 {
-	return max(slices.Max(c.Buckets[:]), c.Failed, c.Attempts, c.Opened, c.Closed, c.Sent, c.Received)
+	return max(slices.Max(c.Buckets[:]), c.Failed, c.Attempts, c.Opened, c.Closed, c.Sent, c.Received, c.interrupted, c.atGateway, c.open)
 }
 
 // calls are the requests, or the connections that have closed.
@@ -113,6 +122,8 @@ type Tally struct {
 	// number is how often somebody has looked.
 	number uint64
 	swept  int64 // the slice of the last dropIdle
+	// open are the rows that have open connections.
+	open []*row
 }
 
 // row is one count, and what it was in the last minute.
@@ -121,6 +132,9 @@ type row struct {
 	begun uint64 // Tally.number then
 	// past are the values at the beginnings of the slices in which it has moved, oldest first.
 	past []point
+	// open are the connections that were open in the slice openAt.
+	open   uint64
+	openAt int64
 }
 
 type point struct {
@@ -138,9 +152,36 @@ func NewTally(now time.Time) *Tally {
 }
 
 // Add adds what proxies of this cluster have counted. Of what callers have counted only calls to other clusters are told: of the rest the
-// servers tell. An east-west gateway counts the same connections as the servers behind it, so its counts are ignored.
+// servers tell. An east-west gateway counts the same connections as the servers behind it, so only the sessions that it cuts count.
 func (t *Tally) Add(now time.Time, s *traffic.Series, c *traffic.Counts) {
 	t.addFailure(now, s, c.Ended())
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.add(now, s, c)
+}
+
+// SetOpen replaces the open connections of this cluster's proxies. They expire after 10 to 20 s.
+func (t *Tally) SetOpen(now time.Time, open map[traffic.Series]uint64) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	for _, r := range t.open {
+		r.open = 0
+	}
+	t.open = nil
+	for s, n := range open {
+		t.add(now, &s, &traffic.Counts{Open: n})
+	}
+}
+
+// addOpen needs mu.
+func (t *Tally) addOpen(at int64, r *row, n uint64) {
+	if n > 0 {
+		r.open, r.openAt, t.open = r.open+n, at, append(t.open, r)
+	}
+}
+
+// add needs mu.
+func (t *Tally) add(now time.Time, s *traffic.Series, c *traffic.Counts) {
 	host := s.Service
 	if s.Protocol == mesh.TCP { // the server of a routed connection knows only the backend
 		host = cmp.Or(s.Backend, host)
@@ -151,10 +192,13 @@ func (t *Tally) Add(now time.Time, s *traffic.Series, c *traffic.Counts) {
 		key.Other, key.Used = s.Destination.Cluster, true
 		ok = ok && key.Other != "" && key.Other != s.Source.Cluster && now.Sub(t.begun) >= settled
 	}
-	if !ok || s.Reporter == traffic.Passing || key.Used && c.Denied > 0 {
+	if !ok || s.Reporter == traffic.Passing && c.Interrupted == 0 || key.Used && c.Denied > 0 {
 		return
 	}
-	more := Count{Buckets: c.Buckets, Opened: c.Opened, Closed: c.Closed, Sent: c.Sent, Received: c.Received}
+	more := Count{Buckets: c.Buckets, Opened: c.Opened, Closed: c.Closed, Sent: c.Sent, Received: c.Received, interrupted: c.Interrupted}
+	if s.Reporter == traffic.Passing {
+		key.Other, more = "", Count{atGateway: c.Interrupted}
+	}
 	if s.Failed() {
 		more.Failed = more.calls()
 	}
@@ -162,8 +206,6 @@ func (t *Tally) Add(now time.Time, s *traffic.Series, c *traffic.Counts) {
 		more.Attempts = c.Attempts
 	}
 	at := sliceOf(now)
-	t.mu.Lock()
-	defer t.mu.Unlock()
 	t.dropIdle(at)
 	if c.Denied > 0 {
 		t.addDenied(at, service, s, c.Denied) // the service gets its row below, even if it served nothing
@@ -181,8 +223,9 @@ func (t *Tally) Add(now time.Time, s *traffic.Series, c *traffic.Counts) {
 		rows[key] = r
 	}
 	r.add(at, &more)
+	t.addOpen(at, r, c.Open)
 	if !key.Used {
-		t.addClient(at, clientKey{service, s.Protocol, s.Source}, &more)
+		t.addClient(at, clientKey{service, s.Protocol, s.Source}, &more, c.Open)
 	}
 }
 
@@ -231,7 +274,7 @@ type Served struct {
 	Service  mesh.ServiceName
 	Protocol mesh.Protocol
 	Count
-	// Minute is how many of the calls came in the last minute.
+	// Minute is how many of the calls came in the last minute, or are open.
 	Minute uint64
 	// Callers are the clusters that are known to have called, by name.
 	Callers []Called
@@ -244,6 +287,8 @@ type Called struct {
 	Cluster       mesh.ClusterName
 	Calls, Failed uint64
 	Begun         uint64
+
+	open, sent, received uint64
 }
 
 // Look gives the counts as they are, and the number of this look.
@@ -282,7 +327,7 @@ func (t *Tally) before(now time.Time, last int64) (out Counted) {
 		s.add(&count)
 		s.Minute, s.Begun = s.Minute+minute, min(s.Begun, r.begun)
 		if key.Other != "" {
-			s.Callers = append(s.Callers, Called{key.Other, count.calls(), count.Failed, r.begun})
+			s.Callers = append(s.Callers, Called{key.Other, count.calls(), count.Failed, r.begun, count.open, count.Sent, count.Received})
 		}
 	}
 	for _, s := range services {
@@ -315,7 +360,10 @@ func (r *row) before(end, last int64) (count Count, minute uint64) {
 		}
 		minute = count.calls() - r.past[i].count.calls()
 	}
-	return count, minute
+	if last == 0 && r.openAt >= end-1 {
+		count.open = r.open
+	}
+	return count, minute + count.open
 }
 
 func (s *Served) compare(o *Served) int {

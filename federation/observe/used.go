@@ -55,6 +55,7 @@ func (r *reading) used(d *pb.Digest) {
 			count.Attempts = 0
 		}
 		if more := r.since(key, count, d.Number, s.Fresh); !r.late {
+			more.open = count.open
 			r.seen(key, more)
 		}
 	}
@@ -69,7 +70,9 @@ func (r *reading) seen(key Key, more Count) {
 	failed := min(more.Failed, more.calls())
 	rows := ended(r.rows[:0], series, more.calls()-failed, failed)
 	deal(rows, more.Buckets)
-	rows = append(rows, Row{series, traffic.Counts{Attempts: more.Attempts, Opened: more.Opened, Sent: more.Sent, Received: more.Received}})
+	rows = append(rows, Row{series, traffic.Counts{
+		Attempts: more.Attempts, Opened: more.Opened, Sent: more.Sent, Received: more.Received, Open: more.open, Interrupted: more.interrupted,
+	}})
 	r.add(rows)
 	r.rows = rows
 }

@@ -37,6 +37,8 @@ type Config struct {
 	Tunnel func(Kubernetes) (Tunnel, error)
 	// CurrentContext returns the kubeconfig's current context, or "". If it is nil, as in tests, no command falls back to one.
 	CurrentContext func() string
+	// KubeconfigCluster returns the name that the kubeconfig gives a context's cluster, or "". It may be nil.
+	KubeconfigCluster func(Kubernetes) string
 }
 
 // Globals are the flags every command has, and the streams it may use. The values are set when a command runs.

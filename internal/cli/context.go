@@ -85,3 +85,11 @@ func (g *Globals) ReadsIstio(c *cobra.Command) {
 	c.Flags().StringSliceVar(&g.IstioNamespaces, "istio-namespace", nil,
 		"`namespace` whose meshConfig and root certificate are Istio's; repeatable (default: istio-system and aks-istio-system)")
 }
+
+// KubeconfigCluster returns the kubeconfig's name for the selected cluster, or "" if the command does not act on Kubernetes.
+func (g *Globals) KubeconfigCluster() string {
+	if g.config.KubeconfigCluster == nil || !g.KubernetesByFlag() && g.DefaultContext() == "" {
+		return ""
+	}
+	return g.config.KubeconfigCluster(g.Kubernetes)
+}

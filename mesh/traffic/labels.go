@@ -130,8 +130,10 @@ func (s *Series) security() string {
 	switch {
 	case s.Reporter != Destination:
 		return unknown
-	case s.Source.Principal != "":
+	case s.Source.Principal != "" || s.Source.Cluster != "": // only a certificate names the cluster
 		return "mutual_tls"
+	case s.Destination.Cluster != "" && s.Destination.Workload == "": // another cluster's summary, which can hide the client
+		return unknown
 	}
 	return "none"
 }

@@ -83,6 +83,16 @@ type Counts struct {
 	Opened, Closed, Sent, Received uint64
 	// Denied are the requests and connections that the proxy itself denied. The other counts include them as before.
 	Denied uint64
+	// Open is a gauge: the TCP connections and HTTP streams that are open, and older than [LongConnection].
+	Open uint64
+	// Interrupted are the long TCP connections that the proxy itself cut, because it stopped or its configuration changed.
+	Interrupted uint64
+}
+
+// OnlyClosed reports whether a server counted nothing but closes for a client without a certificate. Unless the series has
+// opened connections earlier, those were unfinished TLS handshakes, such as an agent's probes.
+func (s *Series) OnlyClosed(c *Counts) bool {
+	return c.Closed > 0 && s.Reporter == Destination && s.Source == Party{} && s.Flags == "" && *c == Counts{Closed: c.Closed}
 }
 
 // Ended are the calls that have: requests, and connections of TCP.
@@ -112,6 +122,8 @@ func (c *Counts) Add(o Counts) {
 	c.Sent += o.Sent
 	c.Received += o.Received
 	c.Denied += o.Denied
+	c.Open += o.Open
+	c.Interrupted += o.Interrupted
 }
 
 // Since is what has come since o, an earlier value of the same counts.
@@ -127,6 +139,7 @@ func (c Counts) Since(o Counts) Counts {
 	c.Sent -= o.Sent
 	c.Received -= o.Received
 	c.Denied -= o.Denied
+	c.Interrupted -= o.Interrupted
 	return c
 }
 

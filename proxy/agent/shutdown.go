@@ -76,6 +76,7 @@ func (a *Agent) finish(ctx context.Context) {
 	carried.Wait()
 	if connections := load.Inbound + load.Outbound; errors.Is(err, context.DeadlineExceeded) && load.Requests+connections > 0 {
 		a.cfg.Log.Warn("the drain duration is over, closing what is still open", "drain", a.cfg.Drain, "requests", load.Requests, "connections", connections)
+		a.telemetry.Interrupt()
 	}
 
 	flushing, cancel := context.WithTimeout(ctx, flushTimeout)

@@ -2,6 +2,7 @@ package metrics
 
 import (
 	"time"
+	"unique"
 
 	"isthmus.dev/isthmus/mesh/traffic"
 )
@@ -10,7 +11,10 @@ import (
 // was killed or dropped the report. Envoy reports open connections several times a minute.
 const forgetConnection = 5 * time.Minute
 
-// ConnectionReport has the bytes of a TCP connection since it began.
+// stillOpen is how long after its last report a connection counts as open. Envoy reports it every 10 or 20 s.
+const stillOpen = 30 * time.Second
+
+// ConnectionReport has the bytes of a TCP connection since it began. That of an HTTP stream has none.
 type ConnectionReport struct {
 	ID             string // unique across Envoy's restarts
 	Series         traffic.Series
@@ -32,6 +36,7 @@ type Connections struct {
 type connectionTotals struct {
 	start, reported time.Time
 	sent, received  uint64
+	series          unique.Handle[traffic.Series]
 }
 
 // Add returns the bytes of a report that no earlier report had.
@@ -48,10 +53,25 @@ func (c *Connections) Add(now time.Time, r ConnectionReport) Moved {
 	if r.Closed {
 		delete(c.open, r.ID)
 	} else {
+		next.series = unique.Make(r.Series)
 		c.open[r.ID] = next
 	}
 	if now.Sub(c.swept) >= forgetConnection {
 		c.sweep(now)
+	}
+	return out
+}
+
+// Open returns the number of open connections of each series.
+func (c *Connections) Open(now time.Time) (out []Moved) {
+	open := map[unique.Handle[traffic.Series]]uint64{}
+	for _, totals := range c.open {
+		if now.Sub(totals.reported) < stillOpen {
+			open[totals.series]++
+		}
+	}
+	for series, n := range open {
+		out = append(out, Moved{series.Value(), traffic.Counts{Open: n}})
 	}
 	return out
 }

@@ -91,12 +91,19 @@ func (o Overrides) Told(moved []Moved) []Moved {
 	}
 	var out []Moved
 	for _, m := range moved {
+		if m.Reporter == traffic.Passing {
+			out = append(out, m)
+			continue
+		}
 		by, calls := o[m.Reporter], traffic.MetricRequests
 		if m.Protocol == mesh.TCP {
 			calls = traffic.MetricOpened
 		}
 		if m.Denied > 0 {
 			calls = denial.Metric
+		}
+		if by[calls].Off {
+			m.Open, m.Interrupted = 0, 0
 		}
 		if by[denial.Metric].Off {
 			m.Denied = 0

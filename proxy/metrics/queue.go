@@ -19,6 +19,9 @@ type Queue struct {
 	// open is sent and not acknowledged, nil: none. Its counts are not changed any more: whoever gets it twice must find them the same.
 	open   *Batch
 	number uint64 // of the newest batch
+	// gauges go into every batch. gaugesDue asks for one even if nothing has moved.
+	gauges    []Moved
+	gaugesDue bool
 }
 
 // Batch is one report's worth of counts.
@@ -47,12 +50,20 @@ func (q *Queue) Add(now time.Time, moved []Moved) {
 	}
 }
 
+// SetOpen replaces the open connections, and has them reported.
+func (q *Queue) SetOpen(now time.Time, open []Moved) {
+	q.Add(now, nil) // an empty queue's time begins now
+	q.gaugesDue = q.gaugesDue || len(open)+len(q.gauges) > 0
+	q.gauges = open[:min(len(open), maxMoved/2)]
+}
+
 // Next is what to tell now; nil: nothing. It is the same until it is acknowledged.
 func (q *Queue) Next() *Batch {
-	if q.open == nil && len(q.untold) > 0 {
+	if q.open == nil && (len(q.untold) > 0 || q.gaugesDue) {
 		q.number++
 		q.open = &Batch{Number: q.number, Since: q.since, Lost: q.Lost - q.said, Moved: make([]Moved, 0, min(len(q.untold), maxMoved))}
 		q.said = q.Lost
+		q.open.Moved, q.gaugesDue = append(q.open.Moved, q.gauges...), false
 		for series, counts := range q.untold {
 			if len(q.open.Moved) == maxMoved {
 				break // the rest is for the next one
@@ -67,6 +78,7 @@ func (q *Queue) Next() *Batch {
 // Away notes that no control plane has been there since some moment, for what nobody has been told by now: one that is started anew
 // learns from that which time the counts are of.
 func (q *Queue) Away(since time.Time) {
+	q.gaugesDue = len(q.gauges) > 0 // they were dropped with the stream
 	if q.open != nil && since.Before(q.open.Since) {
 		q.open.Since = since
 	}

@@ -3,7 +3,9 @@ package metrics
 import (
 	"container/list"
 	"iter"
+	"slices"
 
+	"isthmus.dev/isthmus/mesh"
 	"isthmus.dev/isthmus/mesh/traffic"
 )
 
@@ -46,6 +48,19 @@ func (t *Totals) Add(moved []Moved) {
 		total := *m
 		s.series[m.Series] = s.order.PushFront(&total)
 	}
+}
+
+// WithoutHandshakes removes unfinished TLS handshakes from moved, see [traffic.Series.OnlyClosed].
+func (t *Totals) WithoutHandshakes(moved []Moved) []Moved {
+	plaintext := map[mesh.Host]bool{}
+	for i := range moved {
+		if m := &moved[i]; m.Opened > 0 && m.Source == (traffic.Party{}) {
+			plaintext[m.Service] = true
+		}
+	}
+	return slices.DeleteFunc(moved, func(m Moved) bool {
+		return m.OnlyClosed(&m.Counts) && !plaintext[m.Service] && t.sides[m.Reporter].series[m.Series] == nil
+	})
 }
 
 // Len is how many series there are.

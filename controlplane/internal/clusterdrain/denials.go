@@ -101,7 +101,7 @@ func (p Previewer) eachCall(now time.Time, d time.Duration, visit func(c client,
 		if r.Backend != "" {
 			name, _, ok = mesh.ParseHost(r.Backend)
 		}
-		if !ok || r.Source.Cluster != w.Self || r.Destination.Cluster == "" || r.Requests+r.Opened+r.Denied == 0 {
+		if !ok || r.Source.Cluster != w.Self || r.Destination.Cluster == "" || !r.InUse() && r.Denied == 0 {
 			continue
 		}
 		byStatus := r.Reporter == traffic.Source && (r.Code == http.StatusUnauthorized || r.Code == http.StatusForbidden)

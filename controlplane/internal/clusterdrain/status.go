@@ -101,7 +101,7 @@ func arrivals(w telemetry.Window) map[flowKey]float64 {
 	for _, reporter := range []traffic.Reporter{traffic.Source, traffic.Destination} {
 		for r := range w.Rows() {
 			key, n := flowKey{host: cmp.Or(r.Backend, r.Service), from: r.Source.Cluster}, r.Requests+r.Opened
-			if n == 0 || r.From != w.Self || r.Reporter != reporter || key.host == "" {
+			if !r.InUse() || r.From != w.Self || r.Reporter != reporter || key.host == "" {
 				continue
 			}
 			name, _, isService := mesh.ParseHost(key.host)
@@ -140,10 +140,11 @@ func (k flowKey) outcome(s *world.Snapshot, outcomes map[mesh.ClusterName]map[me
 	return outcome{}
 }
 
-// sessions counts the open TCP sessions by host. Metrics know only those opened within w. Gateways know all that come from
-// other clusters, but cannot tell them from HTTP connections, so their count applies to services without an HTTP port.
+// sessions counts the open TCP sessions and streams by host. Metrics know the long ones, and those opened within w.
+// Gateways know all that come from other clusters, but cannot tell them from HTTP connections,
+// so their count applies to services without an HTTP port.
 func sessions(s *world.Snapshot, w telemetry.Window, open map[stat.Service]uint64) map[string]uint64 {
-	balance := map[mesh.Host]int64{}
+	balance, long := map[mesh.Host]int64{}, map[mesh.Host]int64{}
 	for r := range w.Rows() {
 		if r.From == w.Self && r.Reporter == traffic.Destination && r.Service != "" {
 			host := r.Service
@@ -151,7 +152,11 @@ func sessions(s *world.Snapshot, w telemetry.Window, open map[stat.Service]uint6
 				host = name.ClusterSetHost() // as the gateways count it
 			}
 			balance[host] += int64(r.Opened) - int64(r.Closed)
+			long[host] += int64(r.Open)
 		}
+	}
+	for host, n := range long {
+		balance[host] = max(balance[host], n)
 	}
 	for name, n := range open {
 		service := s.Services.At(mesh.ServiceName(name))

@@ -56,7 +56,7 @@ type Index struct {
 func New(w telemetry.Window, reported []observe.Row) *Index {
 	x := &Index{map[stat.Service]*service{}, map[stat.Service]map[target]*calls{}}
 	for r := range w.Rows() {
-		if r.Reporter == traffic.Passing || r.Ended()+r.Denied == 0 {
+		if r.Reporter == traffic.Passing || !r.InUse() && r.Denied == 0 {
 			continue
 		}
 		by := summary

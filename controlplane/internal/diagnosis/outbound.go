@@ -26,6 +26,7 @@ type calls struct {
 	served, reported uint64
 	took             [len(traffic.Bounds) + 1]uint64
 	outcomes         map[outcome]uint64
+	inUse            bool // see telemetry.Row.InUse
 }
 
 func (x *Index) callsOf(s *traffic.Series) *calls {
@@ -45,7 +46,7 @@ func (x *Index) addOutbound(r *telemetry.Row, by witness, self mesh.ClusterName)
 		return
 	}
 	c, n := x.callsOf(&r.Series), r.Ended()
-	c.add(&calls{number: n, denied: r.Denied, took: r.Buckets})
+	c.add(&calls{number: n, denied: r.Denied, took: r.Buckets, inUse: r.InUse()})
 	if n > 0 && r.Failed() {
 		c.errors += n
 		c.note(outcomeOf(&r.Series, by), n)
@@ -79,6 +80,7 @@ func (c *calls) add(o *calls) {
 	c.number += o.number + unserved
 	c.errors += o.errors + unserved
 	c.denied += o.denied
+	c.inUse = c.inUse || o.inUse
 	for i, n := range o.took {
 		c.took[i] += n
 	}
@@ -106,7 +108,7 @@ func (x *Index) dependencies(name stat.Service) map[target]*calls {
 			out[to].add(c)
 		}
 	}
-	maps.DeleteFunc(out, func(_ target, c *calls) bool { return c.number+c.denied == 0 })
+	maps.DeleteFunc(out, func(_ target, c *calls) bool { return !c.inUse && c.number+c.denied == 0 })
 	return out
 }
 

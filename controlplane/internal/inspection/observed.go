@@ -61,6 +61,10 @@ func outcome(row *telemetry.Row) (served, denied uint64) {
 	switch {
 	case row.Denied > 0 && !row.Protocol.IsHTTP(): // denied requests are counted below, by their status
 		return 0, row.Denied
+	case !row.InUse():
+		return 0, 0
+	case row.PeakOpen > 0 && row.Opened == 0: // a stream, or a connection from before the window
+		return max(row.PeakOpen, row.Closed), 0
 	case row.Code == http.StatusUnauthorized, row.Code == http.StatusForbidden:
 		return 0, row.Requests
 	case row.GRPC == grpcPermissionDenied, row.GRPC == grpcUnauthenticated:

@@ -11,6 +11,7 @@ import (
 	tappb "isthmus.dev/isthmus/api/tap"
 	"isthmus.dev/isthmus/controlplane/admin"
 	"isthmus.dev/isthmus/controlplane/internal/diagnosis"
+	"isthmus.dev/isthmus/controlplane/internal/opencount"
 	"isthmus.dev/isthmus/controlplane/otlp"
 	"isthmus.dev/isthmus/controlplane/tap"
 	"isthmus.dev/isthmus/controlplane/telemetry"
@@ -72,6 +73,13 @@ func (t *Telemetry) Run(ctx context.Context) error {
 // AddRemote takes what another cluster says of the calls to it.
 func (t *Telemetry) AddRemote(from mesh.ClusterName, told observe.Reading) {
 	t.Failures.Set(from, told.At, told.Failures)
+	open := opencount.Counts{}
+	for i := range told.Rows {
+		if row := &told.Rows[i]; row.Open > 0 {
+			open[row.Series] += row.Open
+		}
+	}
+	t.Metrics.SetOpen(told.At, opencount.Report{Cluster: from, TTL: 3 * min(max(told.Period, observe.Shortest), observe.Longest), Open: open})
 	t.Metrics.AddAll(told.At, from, func(yield func(traffic.Series, traffic.Counts) bool) {
 		for _, row := range told.Rows {
 			if !yield(row.Series, row.Counts) {

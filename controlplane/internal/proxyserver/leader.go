@@ -15,6 +15,7 @@ import (
 	"isthmus.dev/isthmus/api/workload"
 	"isthmus.dev/isthmus/controlplane/internal/gatewaysecrets"
 	"isthmus.dev/isthmus/controlplane/internal/machines"
+	"isthmus.dev/isthmus/controlplane/internal/opencount"
 	"isthmus.dev/isthmus/controlplane/internal/platform"
 	"isthmus.dev/isthmus/controlplane/internal/renewals"
 	"isthmus.dev/isthmus/controlplane/proxies"
@@ -142,6 +143,13 @@ func (l *Leader) Revoked(uid string) bool { return l.Machines.Revoked(uid) }
 
 // EnrollmentTLS implements Backend.
 func (l *Leader) EnrollmentTLS() (*tls.Config, error) { return l.Machines.ServerTLS() }
+
+// SetOpen implements opencount.Sink.
+func (l *Leader) SetOpen(now time.Time, r opencount.Report) {
+	if sink, ok := l.Store.(opencount.Sink); ok {
+		sink.SetOpen(now, r)
+	}
+}
 
 // AddLost counts metrics that another replica or its proxies have dropped.
 func (l *Leader) AddLost(n uint64) { l.lost.Add(n) }

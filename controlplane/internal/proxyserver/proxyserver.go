@@ -24,6 +24,7 @@ import (
 	"isthmus.dev/isthmus/api/workload"
 	"isthmus.dev/isthmus/controlplane/internal/balance"
 	"isthmus.dev/isthmus/controlplane/internal/inuse"
+	"isthmus.dev/isthmus/controlplane/internal/opencount"
 	"isthmus.dev/isthmus/controlplane/internal/platform"
 	"isthmus.dev/isthmus/controlplane/metric"
 	"isthmus.dev/isthmus/controlplane/proxies"
@@ -75,6 +76,7 @@ type Authority interface {
 // Backend is the leader, as a Server uses it.
 type Backend interface {
 	intake.Store
+	opencount.Sink
 	Authority() Authority
 	// Basis, Delegate and Keep are identity.Config's Basis, Signer and Keep. Call [Server.Reissue] when Basis may have changed.
 	Basis() identity.Basis
@@ -251,6 +253,16 @@ type counts struct{ server *Server }
 func (c counts) Add(now time.Time, from mesh.ClusterName, series traffic.Series, n traffic.Counts) {
 	series.Source = withIstioNamed(series.Source, c.server.config.State.Snapshot().Identity)
 	c.server.leader().Add(now, from, series, n)
+}
+
+func (c counts) SetOpen(now time.Time, r opencount.Report) {
+	named := make(opencount.Counts, len(r.Open))
+	for series, n := range r.Open {
+		series.Source = withIstioNamed(series.Source, c.server.config.State.Snapshot().Identity)
+		named[series] += n
+	}
+	r.Open = named
+	c.server.leader().SetOpen(now, r)
 }
 
 func (c counts) Heard(now time.Time, from mesh.ClusterName) { c.server.leader().Heard(now, from) }

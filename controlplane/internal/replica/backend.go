@@ -14,6 +14,7 @@ import (
 
 	"isthmus.dev/isthmus/api/rpc/workloadrpc"
 	"isthmus.dev/isthmus/api/workload"
+	"isthmus.dev/isthmus/controlplane/internal/opencount"
 	"isthmus.dev/isthmus/controlplane/internal/proxyserver"
 	"isthmus.dev/isthmus/mesh"
 	"isthmus.dev/isthmus/mesh/traffic"
@@ -192,6 +193,14 @@ func (b *backend) Add(now time.Time, from mesh.ClusterName, series traffic.Serie
 		b.counts.Rows = map[traffic.Series]traffic.Counts{}
 	}
 	b.counts.Rows[series] = sum
+}
+
+func (b *backend) SetOpen(_ time.Time, r opencount.Report) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	if len(r.Open) <= maxSeries {
+		b.counts.Open = &r
+	}
 }
 
 // takeCounts returns the metrics since the last call.

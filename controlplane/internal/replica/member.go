@@ -298,6 +298,9 @@ func (c *counts) addTo(l *proxyserver.Leader) {
 	if c.Period > lateCounts {
 		l.Heard(now.Add(-c.Period), c.Cluster)
 	}
+	if c.Open != nil {
+		l.SetOpen(now, *c.Open)
+	}
 	l.Heard(now, c.Cluster)
 	for series, n := range c.Rows {
 		l.Add(now, c.Cluster, series, n)

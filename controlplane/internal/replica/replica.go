@@ -9,6 +9,7 @@ import (
 	"sync"
 	"time"
 
+	"isthmus.dev/isthmus/controlplane/internal/opencount"
 	"isthmus.dev/isthmus/controlplane/internal/replica/mirror"
 	"isthmus.dev/isthmus/controlplane/proxies"
 	"isthmus.dev/isthmus/controlplane/xdsserver"
@@ -117,6 +118,7 @@ type counts struct {
 	Period  time.Duration
 	Rows    map[traffic.Series]traffic.Counts
 	Lost    uint64
+	Open    *opencount.Report // the latest; nil if the period has none
 }
 
 // answer has the parts of a response to a question, or an encoded google.rpc.Status.

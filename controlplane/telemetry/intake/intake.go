@@ -10,6 +10,7 @@ import (
 	"errors"
 	"io"
 	"log/slog"
+	"math/rand/v2"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -20,6 +21,7 @@ import (
 
 	"isthmus.dev/isthmus/api/rpc/workloadrpc"
 	"isthmus.dev/isthmus/api/workload"
+	"isthmus.dev/isthmus/controlplane/internal/opencount"
 	"isthmus.dev/isthmus/mesh"
 	"isthmus.dev/isthmus/mesh/traffic"
 	"isthmus.dev/isthmus/trust/identity"
@@ -30,9 +32,11 @@ const (
 	late = 10 * time.Second
 	// heardEvery is how often it is noted that proxies are connected: those that nobody calls say nothing.
 	heardEvery = 2 * time.Second
+	// openTTL is how long a silent proxy's connections count as open. Agents report them at least every 20 s.
+	openTTL = 45 * time.Second
 )
 
-// Store is where counts go; telemetry.Store is one.
+// Store is where counts go; telemetry.Store is one. If it is an opencount.Sink, it also gets the open connections.
 type Store interface {
 	Add(now time.Time, from mesh.ClusterName, series traffic.Series, c traffic.Counts)
 	Heard(now time.Time, from mesh.ClusterName)
@@ -63,29 +67,48 @@ type Server struct {
 	streams atomic.Int64 // that are open
 	lost    atomic.Uint64
 
-	mu    sync.Mutex // guards taken
+	mu    sync.Mutex // guards taken and open
 	taken taken
+	open  opencount.Table // by stream
 }
 
 // New makes a server; Run must be called once.
 func New(c Config) *Server {
-	return &Server{config: c, losses: rate.Sometimes{Interval: time.Minute}, taken: taken{}}
+	return &Server{config: c, losses: rate.Sometimes{Interval: time.Minute}, taken: taken{}, open: opencount.Table{}}
 }
 
 // Run notes that this cluster speaks as long as proxies are connected, until ctx ends; its error is then nil.
 func (s *Server) Run(ctx context.Context) error {
 	ticks := time.NewTicker(heardEvery)
 	defer ticks.Stop()
+	replica := rand.Uint64()
 	for {
 		select {
 		case <-ctx.Done():
 			return nil
 		case now := <-ticks.C:
 			if name := s.cluster.Load(); name != nil && s.streams.Load() > 0 {
+				s.passOpen(now, *name, replica)
 				s.config.Store.Heard(now, *name)
 			}
 		}
 	}
+}
+
+// passOpen gives the store the open connections of this replica's proxies.
+func (s *Server) passOpen(now time.Time, cluster mesh.ClusterName, replica uint64) {
+	s.mu.Lock()
+	open := s.open.Sums(now)[""]
+	s.mu.Unlock()
+	if sink, ok := s.config.Store.(opencount.Sink); ok {
+		sink.SetOpen(now, opencount.Report{Cluster: cluster, Source: replica, TTL: late, Open: open})
+	}
+}
+
+func (s *Server) setOpen(stream uint64, open opencount.Counts) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.open.SetOpen(time.Now(), opencount.Report{Source: stream, TTL: openTTL, Open: open})
 }
 
 // Lost is how much proxies had no room for since the start, each time that one counted.
@@ -105,6 +128,8 @@ func (s *Server) Report(stream workloadrpc.Traffic_ReportServer) error {
 	s.cluster.Store(&cluster)
 	s.streams.Add(1)
 	defer s.streams.Add(-1)
+	id := rand.Uint64()
+	defer s.setOpen(id, nil)
 	var ear hearer
 	for {
 		report, err := stream.Recv()
@@ -125,7 +150,7 @@ func (s *Server) Report(stream workloadrpc.Traffic_ReportServer) error {
 			self = now
 		}
 		if news {
-			s.add(self, report, moved)
+			s.setOpen(id, s.add(self, report, moved))
 		}
 		if err := stream.Send(&workload.TrafficAck{Number: report.GetNumber()}); err != nil {
 			return err
@@ -133,9 +158,9 @@ func (s *Server) Report(stream workloadrpc.Traffic_ReportServer) error {
 	}
 }
 
-// add adds what a proxy has counted whose workload is self.
-func (s *Server) add(self traffic.Party, report *workload.TrafficReport, moved []moved) {
-	now := time.Now()
+// add adds what a proxy has counted whose workload is self, and returns its open connections.
+func (s *Server) add(self traffic.Party, report *workload.TrafficReport, moved []moved) opencount.Counts {
+	now, open := time.Now(), opencount.Counts{}
 	if over := time.Duration(report.GetOverMs()) * time.Millisecond; over > late {
 		// It comes in one piece: a store that begins with it must know how long that took, or rates would be too high.
 		s.config.Store.Heard(now.Add(-over), self.Cluster)
@@ -150,7 +175,13 @@ func (s *Server) add(self traffic.Party, report *workload.TrafficReport, moved [
 		default:
 			series.Source = self
 		}
-		s.config.Store.Add(now, self.Cluster, series, m.counts)
+		if m.counts.Open > 0 {
+			open[series] += m.counts.Open
+			m.counts.Open = 0
+		}
+		if m.counts != (traffic.Counts{}) {
+			s.config.Store.Add(now, self.Cluster, series, m.counts)
+		}
 	}
 	if n := report.GetLost(); n > 0 {
 		s.lost.Add(n)
@@ -158,4 +189,5 @@ func (s *Server) add(self traffic.Party, report *workload.TrafficReport, moved [
 			s.config.Log.Warn("a proxy dropped metrics because its buffer was full", "workload", self.String(), "lost", n)
 		})
 	}
+	return open
 }

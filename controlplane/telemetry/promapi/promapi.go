@@ -21,6 +21,7 @@ import (
 	"golang.org/x/net/netutil"
 
 	"isthmus.dev/isthmus/controlplane/telemetry"
+	"isthmus.dev/isthmus/controlplane/telemetry/internal/edgeview"
 	"isthmus.dev/isthmus/internal/httpserver"
 	"isthmus.dev/isthmus/internal/version"
 )
@@ -169,6 +170,9 @@ func (s *server) inTurn(w http.ResponseWriter, r *http.Request, answer func(cont
 	}
 	ctx, cancel := context.WithTimeout(r.Context(), f.timeout)
 	defer cancel()
+	if r.Header.Get(edgeview.Header) == edgeview.Value {
+		ctx = edgeview.With(ctx)
+	}
 	select {
 	case s.turns <- struct{}{}:
 		defer func() { <-s.turns }()

@@ -3,6 +3,7 @@ package jaegerapi
 import (
 	"fmt"
 
+	"isthmus.dev/isthmus/mesh"
 	"isthmus.dev/isthmus/mesh/traffic"
 )
 
@@ -58,6 +59,7 @@ func docOf(spans []traffic.Span, warnings []string) traceDoc {
 			numbers[self] = fmt.Sprintf("p%d", len(numbers)+1)
 			out.Processes[numbers[self]] = processDoc{s.Process(), []tag{
 				text("k8s.cluster.name", string(self.Cluster)), text("k8s.namespace.name", self.Namespace), text("isthmus.workload", self.Workload), text("service.version", self.Version),
+				text("hostname", self.Workload), // Kiali selects a workload's spans by this tag's prefix
 			}}
 		}
 		doc := spanDoc{
@@ -69,6 +71,9 @@ func docOf(spans []traffic.Span, warnings []string) traceDoc {
 		}
 		for _, a := range s.Attributes() {
 			doc.Tags = append(doc.Tags, text(a.Name, a.Value))
+		}
+		if name, _, ok := mesh.ParseHost(s.Service); ok { // Kiali selects a Service's spans by these, if its app has another name
+			doc.Tags = append(doc.Tags, text("istio.destination_canonical_service", name.Name), text("istio.destination_namespace", name.Namespace))
 		}
 		if s.Failed() {
 			doc.Tags = append(doc.Tags, tag{"error", "bool", true})

@@ -23,6 +23,8 @@ const (
 	usualTraces, mostTraces = 20, 1500 // of one answer
 	// mostTags bounds what a question asks for.
 	mostTags = 32
+	// remoteLimit is how long one search waits for other clusters' spans.
+	remoteLimit = 2 * time.Second
 )
 
 // Traces are those that are kept.
@@ -161,8 +163,16 @@ func (s *server) search(r *http.Request) (any, error) {
 	if err != nil {
 		return nil, err
 	}
+	ctx, cancel := context.WithTimeout(r.Context(), remoteLimit)
+	defer cancel()
+	fetched := 0
 	for _, t := range s.traces.Search(q) {
-		if spans := s.traces.Spans(t.ID); len(spans) > 0 { // else it was forgotten meanwhile
+		spans := s.traces.Spans(t.ID)
+		if q.Process != "" && !slices.Contains(t.Processes, q.Process) && fetched < usualTraces && ctx.Err() == nil {
+			spans = s.traces.Get(ctx, t.ID).Spans // another cluster has the spans that were searched for
+			fetched++
+		}
+		if len(spans) > 0 { // else it was forgotten meanwhile
 			out = append(out, docOf(spans, nil))
 		}
 	}

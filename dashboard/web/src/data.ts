@@ -8,7 +8,10 @@ export type Health = 'well' | 'degraded' | 'denying' | 'failing' | 'down' | 'sta
 export interface Denials { denied?: number; rateLimited?: number; mtlsFailed?: number }
 export interface Denial { cluster: string; namespace: string; workload: string; principal: string; at: string; reason: string; policy: string; count: number }
 
-export interface Calls extends Denials {
+/** Sessions are long connections and streams, and the bytes of TCP. Zeros are omitted. */
+export interface Sessions { openConnections?: number; interrupted?: number; bytesPerSecond?: number }
+
+export interface Calls extends Denials, Sessions {
   requests: number | null
   rps: number | null
   errors: number | null
@@ -78,7 +81,7 @@ export interface Cluster extends Calls {
 }
 
 /** Road is between places: a cluster by its name, "region/NAME", or a service as "CLUSTER/NAMESPACE/NAME". */
-export interface Road extends Denials {
+export interface Road extends Denials, Sessions {
   from: string
   to: string
   requests: number
@@ -95,7 +98,7 @@ export interface Road extends Denials {
 
 export interface Roads { clusters: Cluster[]; roads: Road[]; rest: number; grouped: boolean }
 export interface Graph { nodes: Node[]; roads: Road[]; rest: number; beyond: number }
-export interface Node { id: string; kind: 'service' | 'workload' | 'clients' | 'unidentified' | 'unserved' | 'external'; cluster: string; namespace: string; name: string; health: Health; rps: number; healthy: number | null; total: number | null }
+export interface Node extends Sessions { id: string; kind: 'service' | 'workload' | 'clients' | 'unidentified' | 'unserved' | 'external'; cluster: string; namespace: string; name: string; health: Health; rps: number; healthy: number | null; total: number | null }
 
 /** Matrix has the places in clusters of caller and server, requests in a minute, and whether calls fail. */
 export interface Matrix { clusters: string[]; pairs: [from: number, to: number, requests: number, failing: number][] }
@@ -162,7 +165,7 @@ export interface ForecastCluster { name: string; before: number; after: number; 
 /** Loss is something that may be taken away: what --if calls it, and what people read. */
 export interface Loss { change: string; text: string }
 export interface Losses { clusters: Loss[]; zones: Loss[]; gateways: Loss[]; links: Loss[]; evictions: Loss[] }
-export interface Moved { workload: string; host: string; cluster: string; before: number; after: number }
+export interface Moved { workload: string; host: string; cluster: string; before: number; after: number; openBefore?: number; openAfter?: number }
 
 export interface Happened { id: number; warning: boolean; reason: string; object: string; message: string; cluster: string; count: number; first: string; last: string }
 export interface Trace { id: string; began: string; tookMs: number; request: string; from: string; spans: number; failed: number; clusters: string[] }

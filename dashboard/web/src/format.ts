@@ -19,6 +19,13 @@ export function volume(perSecond: number | null | undefined, locale: string): st
   return new Intl.NumberFormat(locale, { maximumSignificantDigits: 2 }).format(perSecond / 1000) + ' kB/s'
 }
 
+/** byteRate chooses a unit that suits the value. */
+export function byteRate(perSecond: number | undefined, locale: string): string {
+  if (!perSecond) return unknown
+  const power = Math.min(3, Math.max(0, Math.floor(Math.log10(perSecond) / 3)))
+  return `${new Intl.NumberFormat(locale, { maximumSignificantDigits: 2 }).format(perSecond / 1000 ** power)} ${['B', 'kB', 'MB', 'GB'][power]}/s`
+}
+
 /** percent says 100 % of nothing less. */
 export function percent(part: number | null | undefined, locale: string): string {
   if (part == null) return unknown

@@ -22,12 +22,12 @@ const entered: Record<string, string> = { Lost: 'dead', Back: 'ready', Drained: 
 export const stateEntered = (reason: string) => (Object.hasOwn(entered, reason) ? entered[reason]! : '')
 
 /**
- * succeeded is the share of calls that neither failed nor were denied. The API's successRate counts only failures.
+ * succeeded is the share of calls that did not fail and were neither cut nor denied. The API's successRate ignores denials.
  * It is null for an unreachable cluster's services until a call fails, because the counts then end at the last contact.
  */
 export function succeeded(c: Calls & { health?: Health; unreachable?: string }): number | null {
   const rejected = (c.denied ?? 0) + (c.rateLimited ?? 0)
-  const served = Math.max(0, (c.requests ?? 0) - (c.errors ?? 0) - rejected)
+  const served = Math.max(0, (c.requests ?? 0) - (c.errors ?? 0) - (c.interrupted ?? 0) - rejected)
   // A failed handshake is among the requests only if the client's proxy reported it, and then as an error.
   const all = Math.max(c.requests ?? 0, served + rejected + (c.mtlsFailed ?? 0))
   if (all === 0 || (served === all && (c.health === 'stale' || c.unreachable))) return null

@@ -16,7 +16,6 @@ import (
 	routerv3 "github.com/envoyproxy/go-control-plane/envoy/extensions/filters/http/router/v3"
 	hcmv3 "github.com/envoyproxy/go-control-plane/envoy/extensions/filters/network/http_connection_manager/v3"
 	"google.golang.org/protobuf/proto"
-	"google.golang.org/protobuf/types/known/anypb"
 
 	"isthmus.dev/isthmus/mesh/traffic"
 	"isthmus.dev/isthmus/proxy/internal/rewrite"
@@ -53,10 +52,10 @@ func joinListener(_ *rewrite.Call, r xds.Resource) xds.Resource {
 	}
 	for _, chain := range append(slices.Clip(l.FilterChains), l.DefaultFilterChain) {
 		for _, f := range chain.GetFilters() {
-			edit(f.GetTypedConfig(), &hcmv3.HttpConnectionManager{}, func(m *hcmv3.HttpConnectionManager) {
+			rewrite.Edit(f.GetTypedConfig(), &hcmv3.HttpConnectionManager{}, func(m *hcmv3.HttpConnectionManager) {
 				joinLogs(m.AccessLog)
 				for _, f := range m.HttpFilters {
-					edit(f.GetTypedConfig(), &routerv3.Router{}, func(router *routerv3.Router) { joinLogs(router.UpstreamLog) })
+					rewrite.Edit(f.GetTypedConfig(), &routerv3.Router{}, func(router *routerv3.Router) { joinLogs(router.UpstreamLog) })
 				}
 			})
 		}
@@ -68,21 +67,9 @@ func joinListener(_ *rewrite.Call, r xds.Resource) xds.Resource {
 	return joined
 }
 
-// edit changes a packed message if it has the type of m. It encodes maps in a fixed order, because Envoy drains a filter chain
-// whose bytes change.
-func edit[M proto.Message](packed *anypb.Any, m M, change func(M)) {
-	if !packed.MessageIs(m) || packed.UnmarshalTo(m) != nil {
-		return
-	}
-	change(m)
-	if value, err := (proto.MarshalOptions{Deterministic: true}).Marshal(m); err == nil {
-		packed.Value = value
-	}
-}
-
 func joinLogs(logs []*accesslogv3.AccessLog) {
 	for _, log := range logs {
-		edit(log.GetTypedConfig(), &statsv3.Config{}, func(c *statsv3.Config) {
+		rewrite.Edit(log.GetTypedConfig(), &statsv3.Config{}, func(c *statsv3.Config) {
 			for _, h := range c.Histograms {
 				join(h.Stat, traffic.Requests)
 			}

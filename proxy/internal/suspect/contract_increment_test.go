@@ -14,6 +14,7 @@ import (
 	"isthmus.dev/isthmus/proxy/internal/jointags"
 	"isthmus.dev/isthmus/proxy/internal/loopback"
 	"isthmus.dev/isthmus/proxy/internal/rewrite"
+	"isthmus.dev/isthmus/proxy/internal/sessionlog"
 	"isthmus.dev/isthmus/proxy/internal/upstreamlimit"
 	"isthmus.dev/isthmus/proxy/internal/websocket"
 	"isthmus.dev/isthmus/proxy/internal/xdsproxy"
@@ -26,7 +27,7 @@ func sidecarSteps(s *sidecar) func(*Detector, *websocket.Twins) *rewrite.Driver 
 	egress := loopback.NewEgress(loopback.Network{Port: 15053})
 	return func(d *Detector, twins *websocket.Twins) *rewrite.Driver {
 		return rewrite.New(slices.Concat(dualstack.New(mesh.Sidecar, quiet).Steps(), d.Steps(), egress.Steps(), deadport.New(quiet).Steps(),
-			s.loader.Steps(), twins.Steps(), upstreamlimit.New(1000).Steps(), jointags.Steps())...)
+			s.loader.Steps(), twins.Steps(), upstreamlimit.New(1000).Steps(), sessionlog.Steps(), jointags.Steps())...)
 	}
 }
 

@@ -53,6 +53,7 @@ func TestRewritesUnderstandTheTranslator(t *testing.T) {
 		{"suspect steers away", steersAway},
 		{"websocket makes twins that servers accept", makesTwins},
 		{"upstreamlimit finds gateways and applications", limitsUpstreams},
+		{"sessionlog finds the entries of streams and connections", reportsSessions},
 		{"jointags joins the tags of requests", joinsTags},
 		{"loopback leads TCP slots to a copy", leadsOverLoopback},
 		{"deadport closes an inbound port", closesDeadPort},

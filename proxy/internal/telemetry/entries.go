@@ -6,6 +6,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	dataaccesslogv3 "github.com/envoyproxy/go-control-plane/envoy/data/accesslog/v3"
 	accesslogv3 "github.com/envoyproxy/go-control-plane/envoy/service/accesslog/v3"
 	"golang.org/x/time/rate"
 
@@ -37,6 +38,7 @@ func (l *accessLogs) StreamAccessLogs(stream accesslogv3.AccessLogService_Stream
 		switch name {
 		case traffic.SourceScope, traffic.DestinationScope:
 			l.bytes.CountConnections(name, message.GetTcpLogs().GetLogEntry())
+			l.bytes.CountStreams(name, message.GetHttpLogs().GetLogEntry())
 			l.calls.take(name, message)
 		case traffic.GatewayScope:
 			l.bytes.CountConnections(name, message.GetTcpLogs().GetLogEntry())
@@ -99,7 +101,9 @@ func (e *entries) take(name string, message *accesslogv3.StreamAccessLogsMessage
 	}
 	self := e.party()
 	for _, one := range message.GetHttpLogs().GetLogEntry() {
-		e.hand(entry.HTTP(self, name, one))
+		if one.GetCommonProperties().GetAccessLogType() != dataaccesslogv3.AccessLogType_DownstreamPeriodic {
+			e.hand(entry.HTTP(self, name, one))
+		}
 	}
 	for _, one := range message.GetTcpLogs().GetLogEntry() {
 		if entry.Closed(one) {

@@ -9,7 +9,6 @@ import (
 
 	"isthmus.dev/isthmus/api/rpc/workloadrpc"
 	"isthmus.dev/isthmus/api/tap"
-	"isthmus.dev/isthmus/mesh"
 	"isthmus.dev/isthmus/mesh/traffic"
 	"isthmus.dev/isthmus/proxy/entry"
 	"isthmus.dev/isthmus/proxy/internal/envoy"
@@ -130,7 +129,7 @@ func (s *showing) add(now time.Time, e *entry.Entry, woken uint32) {
 	if s.told == nil {
 		s.told = map[uint64]*tap.Told{}
 	}
-	if e.Protocol == mesh.TCP && e.Duration >= traffic.LongConnection {
+	if e.Duration >= traffic.LongConnection {
 		woken = traffic.WholeShare // Envoy reports all of these
 	}
 	if woken > 0 { // each stands for those like it that Envoy does not tell of

@@ -95,6 +95,9 @@ func (t *Pipeline) SendSignals(ctx context.Context, conn *grpc.ClientConn) error
 // Settle waits briefly for the control plane to acknowledge the metrics that Envoy just flushed.
 func (t *Pipeline) Settle(ctx context.Context) { t.collector.Settle(ctx) }
 
+// Interrupt counts the open TCP connections as cut, because Envoy is about to stop.
+func (t *Pipeline) Interrupt() { t.collector.Interrupt() }
+
 // Subscribe returns a reader of access log entries that buffers up to size of them.
 func (t *Pipeline) Subscribe(size int) *Reader { return t.entries.subscribe(size) }
 

@@ -8,6 +8,7 @@ import (
 
 	"isthmus.dev/isthmus/proxy/internal/jointags"
 	"isthmus.dev/isthmus/proxy/internal/rewrite"
+	"isthmus.dev/isthmus/proxy/internal/sessionlog"
 	"isthmus.dev/isthmus/xds"
 )
 
@@ -66,6 +67,8 @@ func (p *publisher) rewrites() []namedRewrite {
 		{"websocket", &p.twins},
 		// Limits upstream connections to the file descriptors. It follows every rewrite that adds a cluster.
 		{"upstreamlimit", p.cfg.Upstreams},
+		// Reports open streams, and the connections that Envoy cuts.
+		{"sessionlog", steps(sessionlog.Steps())},
 		// Joins the tags of request metrics, which saves Envoy CPU.
 		{"jointags", steps(jointags.Steps())},
 	}

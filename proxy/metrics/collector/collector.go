@@ -46,8 +46,11 @@ type Collector struct {
 	overrides metrics.Overrides
 	queue     metrics.Queue
 	refused   uint64 // data points
-	// connections are the long TCP connections that are open.
+	// connections are the long TCP connections and HTTP streams that are open.
 	connections metrics.Connections
+	// recountAt is when they are next counted, by the timer recount; zero if none is open.
+	recountAt time.Time
+	recount   *time.Timer
 	// away is since when no control plane has been there, while none is.
 	away time.Time
 }
@@ -65,6 +68,7 @@ func (c *Collector) Export(_ context.Context, r *collectorpb.ExportMetricsServic
 	moved, refused, why := metrics.Read(c.party(), r.GetResourceMetrics())
 	moved = append(moved, denied...)
 	c.mu.Lock()
+	moved = c.totals.WithoutHandshakes(moved)
 	c.totals.Add(moved)
 	c.queue.Add(time.Now(), c.overrides.Told(moved))
 	c.refused += uint64(refused)

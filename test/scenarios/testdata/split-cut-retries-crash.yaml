@@ -6,6 +6,7 @@ pods:
 - {name: web-1, cluster: east, namespace: shop, service: web, version: v1, noProbe: true}
 - {name: web-2, cluster: west, namespace: shop, service: web, version: v1}
 - {name: client-1, cluster: east, namespace: shop}
+- {name: client-2, cluster: east, namespace: shop}
 rules:
 - {kind: DestinationRule, namespace: shop, service: web}
 - kind: VirtualService
@@ -18,6 +19,7 @@ rules:
 flows:
 - {name: flow-1, from: client-1, to: web, port: 8080, kind: post, bytes: 100}
 - {name: flow-2, from: client-1, to: web, port: 7000, kind: tcp, bytes: 100}
+- {name: flow-3, from: client-2, to: web, port: 8080, kind: websocket, bytes: 100}
 events:
 - {do: kill, target: east/web-1/app}
 - {do: restore, target: east/web-1/app}

@@ -30,6 +30,7 @@ type edgeDoc struct {
 	P99Ms       *float64       `json:"p99Ms"`
 	AgeSeconds  float64        `json:"ageSeconds"`
 	deniedDoc
+	sessionsDoc
 }
 
 type sourceDoc struct {
@@ -62,6 +63,8 @@ each request:
   RECEIVED   attempts counted by the servers
   LOST       attempts that no server counted, excluding the last few seconds
   DENIED     calls that the mesh denied; shown with their causes, if there are any
+  OPEN       connections and streams that are open now; a new one appears within 30 seconds
+  BYTES/S    bytes of TCP connections, in both directions
 
 RECEIVED can exceed ATTEMPTS if a client's sidecar was killed before it reported its last two
 seconds of traffic. "-" means unknown: other clusters report totals per service, not per workload.
@@ -121,6 +124,7 @@ func docOfEdge(e *admin.Edge) edgeDoc {
 		calls = e.GetServers()
 	}
 	doc.Requests, doc.Errors, doc.Attempts, doc.P99Ms = calls.GetNumber(), calls.GetErrors(), calls.GetAttempts(), quantile(calls, 0.99)
+	doc.sessionsDoc = docOfSessions(calls)
 	if e.GetServers() != nil {
 		doc.Received = &e.GetServers().Number
 	}
@@ -143,6 +147,11 @@ func printEdgeGrid(p *output.Printer, docs []edgeDoc) {
 	if p.Format == output.Wide {
 		header = append(header, "PROTOCOL", "IDENTITY", "LAST SEEN")
 	}
+	var sessions sessionColumns
+	for _, d := range docs {
+		sessions.note(d.sessionsDoc, d.P99Ms)
+	}
+	header = sessions.header(header, 8, 9)
 	denied := anyDenied(docs)
 	if denied {
 		header = slices.Insert(header, 5, "DENIED")
@@ -167,6 +176,7 @@ func printEdgeGrid(p *output.Printer, docs []edgeDoc) {
 		if p.Format == output.Wide {
 			row = append(row, output.Cell{Text: d.Protocol}, output.Cell{Text: output.Value(d.Source.Principal)}, output.Cell{Text: output.Ago(d.AgeSeconds) + " ago"})
 		}
+		row = sessions.cells(row, 8, 9, d.sessionsDoc)
 		if denied {
 			row = slices.Insert(row, 5, d.cell())
 		}

@@ -37,6 +37,7 @@ type statDoc struct {
 	P99Ms       *float64 `json:"p99Ms"`
 	Attempts    *uint64  `json:"attempts"`
 	deniedDoc
+	sessionsDoc
 	// CountedBy is whose proxies have counted: callers, servers, or both for different requests.
 	CountedBy     *string  `json:"countedBy"`
 	WindowSeconds float64  `json:"windowSeconds"`
@@ -109,6 +110,10 @@ RPS is the current request rate. It ignores any part of the window before traffi
 once traffic stops. With --window 3m or more, RPS is instead the mean over the window. A row without
 a cluster counts requests to external services and requests that found no endpoint. "-" means
 unknown, not 0. "stale" means that no report arrived for several seconds.
+
+OPEN counts the TCP connections, WebSockets and streams that are open now; a new one appears within
+30 seconds. BYTES/S covers TCP connections, in both directions. INTERRUPTED counts the sessions
+that the mesh cut, and lowers SUCCESS. These columns appear only if they have values.
 
 DENIED appears when the mesh has denied calls: by a policy, by a rate limit, or because mTLS failed.
 A second table then names the clients and the policies. Denials do not lower SUCCESS.
@@ -203,7 +208,7 @@ func docOfStat(kind string, s *admin.Stat, seconds float64) statDoc {
 	if kind == "route" || kind == "gateway" {
 		doc.Attempts = nil // of these nobody counts them
 	} else {
-		doc.deniedDoc = docOfDenials(s.GetDenials())
+		doc.deniedDoc, doc.sessionsDoc = docOfDenials(s.GetDenials()), docOfSessions(calls)
 	}
 	if p := s.GetPassed(); p != nil {
 		doc.Connections = &connectionsDoc{p.Open, p.GetOpened(), calls.Number - calls.Errors, calls.Errors, p.GetSent(), p.GetReceived()}
@@ -212,7 +217,7 @@ func docOfStat(kind string, s *admin.Stat, seconds float64) statDoc {
 		doc.RPS = &calls.PerSecond
 	}
 	if calls.Number > 0 {
-		doc.SuccessRate = new(1 - float64(calls.Errors)/float64(calls.Number))
+		doc.SuccessRate = new(1 - float64(calls.Errors+calls.Interrupted)/float64(calls.Number))
 	}
 	doc.P50Ms, doc.P95Ms, doc.P99Ms = quantile(calls, 0.50), quantile(calls, 0.95), quantile(calls, 0.99)
 	switch {
@@ -283,6 +288,11 @@ func statGrid(docs []statDoc, wide bool) *output.Grid {
 	if wide {
 		header = append(header, "ERRORS", "COUNTED BY")
 	}
+	var sessions sessionColumns
+	for _, d := range docs {
+		sessions.note(d.sessionsDoc, d.P99Ms)
+	}
+	header = sessions.header(header, 7, 10)
 	denied := anyDenied(docs)
 	if denied {
 		header = slices.Insert(header, 6, "DENIED")
@@ -296,12 +306,13 @@ func statGrid(docs []statDoc, wide bool) *output.Grid {
 		rate, color := "", output.Plain
 		if d.SuccessRate != nil {
 			rate = output.Percent(math.Floor(10_000**d.SuccessRate) / 10_000) // 100 % is said of nothing less
-			if *d.Errors > 0 {
+			if *d.SuccessRate < 1 {
 				color = output.Red
 			}
 		}
 		row := []output.Cell{{Text: d.Namespace}, {Text: d.Name}, {Text: output.OrNone(d.Cluster, "%s")}, {Text: output.OrNone(d.Requests, "%d")}, {Text: output.OrNone(d.RPS, "%.1f")},
 			{Text: rate, Color: color}, {Text: output.OrNone(d.Attempts, "%d")}, {Text: milliseconds(d.P50Ms)}, {Text: milliseconds(d.P95Ms)}, {Text: milliseconds(d.P99Ms)}, freshness(d)}
+		row = sessions.cells(row, 7, 10, d.sessionsDoc)
 		if denied {
 			row = slices.Insert(row, 6, d.cell())
 		}

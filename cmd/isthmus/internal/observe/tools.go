@@ -60,6 +60,7 @@ By default, the files point to the address that 'isthmus observe serve --port 90
 			if err != nil {
 				return exit.Usagef("--url: %v", err)
 			}
+			source.KubeconfigCluster = g.KubeconfigCluster()
 			folder := tool.Folder
 			if out != "" {
 				if folder, err = filepath.Abs(out); err != nil {

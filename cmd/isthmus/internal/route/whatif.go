@@ -33,6 +33,9 @@ type forecastEdgeDoc struct {
 	Cluster     *string `json:"cluster"`     // null: nobody answers
 	Before      float64 `json:"before"`
 	After       float64 `json:"after"`
+	// Open connections and streams, now and once their clients have reconnected.
+	OpenBefore float64 `json:"openBefore"`
+	OpenAfter  float64 `json:"openAfter"`
 }
 
 type forecastClusterDoc struct {
@@ -59,7 +62,8 @@ func newWhatIf(g *cli.Globals) *cobra.Command {
 hosts would have no endpoints, and which requests would be denied.
 
 FACTOR is a cluster's total load after the change, divided by its load before. The prediction moves
-only this cluster's requests; run it in other clusters for theirs.
+only this cluster's requests; run it in other clusters for theirs. Open connections and streams are
+shown where they would go once their clients reconnect.
 
 --if is repeatable and accepts:
   cluster:NAME=gone       gateway:CLUSTER=gone     zone:CLUSTER/ZONE=gone   workload:NS/NAME=gone
@@ -125,7 +129,8 @@ func lostGateways(changes []string) (clusters []string) {
 func docOfForecast(r *admin.ForecastResponse, factor float64) forecastDoc {
 	doc := forecastDoc{[]forecastEdgeDoc{}, []forecastClusterDoc{}, []string{}, output.OrEmpty(r.GetUnserved()), []forecastRefusedDoc{}, nil}
 	for _, e := range r.GetEdges() {
-		doc.Edges = append(doc.Edges, forecastEdgeDoc{e.GetNamespace() + "/" + e.GetWorkload(), e.GetHost(), output.Optional(e.GetCluster()), e.GetBefore(), e.GetAfter()})
+		doc.Edges = append(doc.Edges, forecastEdgeDoc{e.GetNamespace() + "/" + e.GetWorkload(), e.GetHost(), output.Optional(e.GetCluster()), e.GetBefore(), e.GetAfter(),
+			e.GetOpenBefore(), e.GetOpenAfter()})
 	}
 	for _, c := range r.GetClusters() {
 		doc.Clusters = append(doc.Clusters, forecastClusterDoc{c.GetName(), c.GetBefore(), c.GetAfter(), c.Factor})
@@ -147,14 +152,14 @@ func printForecast(p *output.Printer, doc forecastDoc, factor float64) {
 	grid.Print(p, "")
 	moved := output.NewGrid("CALLER", "HOST", "CLUSTER", "BEFORE", "AFTER")
 	for _, e := range doc.Edges {
-		if e.Before == e.After {
+		if e.Before == e.After && e.OpenBefore == e.OpenAfter {
 			continue
 		}
 		to := output.Cell{Text: "none", Color: output.Red}
 		if e.Cluster != nil {
 			to = output.Cell{Text: *e.Cluster}
 		}
-		moved.Cells(output.Cell{Text: e.Source}, output.Cell{Text: e.Destination}, to, output.Cell{Text: perSecond(e.Before)}, output.Cell{Text: perSecond(e.After)})
+		moved.Cells(output.Cell{Text: e.Source}, output.Cell{Text: e.Destination}, to, output.Cell{Text: loadText(e.Before, e.OpenBefore)}, output.Cell{Text: loadText(e.After, e.OpenAfter)})
 	}
 	p.Printf("\n")
 	moved.Print(p, "no traffic would move")
@@ -167,6 +172,13 @@ func printForecast(p *output.Printer, doc forecastDoc, factor float64) {
 	for _, r := range doc.Refused {
 		p.Printf("%s %s to %s: %s\n", p.Paint(output.Red, "denied:"), output.Clean(r.From), output.Clean(r.To), output.Clean(r.Reason))
 	}
+}
+
+func loadText(rate, open float64) string {
+	if open == 0 {
+		return perSecond(rate)
+	}
+	return fmt.Sprintf("%s, %.0f open", perSecond(rate), max(open, 1))
 }
 
 func perSecond(rate float64) string { return fmt.Sprintf("%.1f/s", rate) }

@@ -14,6 +14,7 @@ import { Table, type Shown } from '../table'
 import { known, language, t, type Key } from '../text'
 import { about, Calls, more, nameOf, onLine } from './map'
 import { worstFirst } from './services'
+import { hasLoad, loadText, sessionColumns } from './sessions'
 
 /** Selection narrows the service graph. Empty fields select everything. */
 export interface Selection { cluster: string; namespace: string; service: string; hops: string }
@@ -29,6 +30,7 @@ export function ServiceGraph({ data, of }: { data: Pages['graph']; of: Selection
     { key: 'cluster', title: t('cluster'), value: (n) => n.cluster, cell: (n) => (n.cluster ? <Link to={{ page: 'map', query: { cluster: n.cluster } }}>{n.cluster}</Link> : '–') },
     { key: 'health', title: t('health'), value: (n) => worstFirst(n.health), cell: (n) => (unreachable(n.cluster) ? <ClusterState name={n.cluster} otherwise="" /> : n.health === 'unknown' ? '–' : <Chip health={n.health} />) },
     { key: 'rate', title: t('rate'), number: true, value: (n) => n.rps, cell: (n) => (n.health === 'unknown' ? '–' : rate(n.rps, l)) },
+    ...sessionColumns(data.nodes),
     { key: 'ready', title: t('running'), number: true, minor: true, value: (n) => n.healthy, cell: (n) => (n.total === null ? '–' : `${unreachable(n.cluster) ? '?' : whole(n.healthy, l)} / ${whole(n.total, l)}`) },
   ]
   if (data.nodes.length === 0) return <Empty text={t('noCallsHere')} command={commandOf(of)} />
@@ -74,12 +76,12 @@ function spotOf(n: Node, placed: Placed, focus: string, onlyHere: boolean): Spot
   const at = placed.at.get(n.id)
   if (!at) return [] // its layout is being computed
   const lost = unreachable(n.cluster)
-  const state = lost ? known(stateOf(n.cluster)) + (onlyHere ? ' · ' + t('onlyHere') : '') : n.health === 'unknown' || n.health === 'well' ? n.rps > 0 && rate(n.rps, language.value) : t(n.health)
+  const state = lost ? known(stateOf(n.cluster)) + (onlyHere ? ' · ' + t('onlyHere') : '') : n.health === 'unknown' || n.health === 'well' ? hasLoad(n) && loadText(n) : t(n.health)
   const to = opens(n)
   return [{
     x: at.x, y: at.y, id: n.id, label: labelOf(n), sub: noteOf(n) || [!onlyHere && n.namespace, state].filter(Boolean).join(' · '), inside: '',
     health: lost && !hidden(n) ? severityOf(stateOf(n.cluster)) : n.health, radius: box.width / 2, height: at.height, room: box.width,
-    told: explained(n) || [nameOf(n.id), lost ? state : n.health !== 'unknown' && t(n.health), n.rps > 0 && rate(n.rps, language.value)].filter(Boolean).join(' · '),
+    told: explained(n) || [nameOf(n.id), lost ? state : n.health !== 'unknown' && t(n.health), hasLoad(n) && loadText(n)].filter(Boolean).join(' · '),
     cluster: n.cluster, ink: inkOf(n.cluster), ...(dead(n.cluster) && !hidden(n) && { dead: onlyHere ? 'everywhere' : 'here' }),
     hidden: hidden(n), focused: n.namespace + '/' + n.name === focus, ...(to && { opens: to }),
   }]

@@ -16,6 +16,7 @@ import { language, known, t } from '../text'
 import { denied } from './denials'
 import { ServiceGraph, type Selection } from './graph'
 import { callColumns, worstFirst } from './services'
+import { loadText, sessionColumns } from './sessions'
 
 /** With more clusters than this, the map opens with regions instead of services. */
 const fewClusters = 60
@@ -79,16 +80,16 @@ export function nameOf(place: string): string {
 /** told is what both ends have counted of a road, and how far lost calls got. */
 export function told(r: Road): string {
   const l = language.value
-  const parts = [`${nameOf(r.from)} → ${nameOf(r.to)}: ${t(r.health)}, ${rate(r.rps, l)}.`, t('counted', { attempts: whole(r.attempts, l), received: whole(r.received, l) })]
+  const parts = [`${nameOf(r.from)} → ${nameOf(r.to)}: ${t(r.health)}, ${loadText(r)}.`, t('counted', { attempts: whole(r.attempts, l), received: whole(r.received, l) })]
   if (r.errors) parts.push(t('failedThere', { n: whole(r.errors, l) }))
-  for (const [key, n] of [['edgeDenied', r.denied], ['edgeRateLimited', r.rateLimited], ['edgeMtlsFailed', r.mtlsFailed]] as const) if (n) parts.push(t(key, { n: whole(n, l) }))
+  for (const [key, n] of [['edgeInterrupted', r.interrupted], ['edgeDenied', r.denied], ['edgeRateLimited', r.rateLimited], ['edgeMtlsFailed', r.mtlsFailed]] as const) if (n) parts.push(t(key, { n: whole(n, l) }))
   if (r.lost) parts.push(t('lostBetween', { n: whole(r.lost, l) }))
   if (r.where) parts.push(t(r.where))
   return parts.join(' ')
 }
 
 export const about = (what: Spot | Line) => ('road' in what ? told(what.road) : [what.label, !unreachable(what.id) && t(what.health), what.inside, what.sub].filter(Boolean).join(' · '))
-export const onLine = (l: Line) => rate(l.road.rps, language.value) + (l.road.lost ? ` · ${t('lost')} ${l.road.lost}` : '') + (denied(l.road) ? ' · ' + t('deniedOnEdge', { n: whole(denied(l.road), language.value) }) : '')
+export const onLine = (l: Line) => loadText(l.road) + (l.road.lost ? ` · ${t('lost')} ${l.road.lost}` : '') + (denied(l.road) ? ' · ' + t('deniedOnEdge', { n: whole(denied(l.road), language.value) }) : '')
 export const more = (n: number): string[] => (n > 0 ? [t('moreRoads', { n: whole(n, language.value) })] : [])
 
 function Clusters({ data, region }: { data: Pages['map']; region: string }) {
@@ -100,7 +101,7 @@ function Clusters({ data, region }: { data: Pages['map']; region: string }) {
     { key: 'name', title: t('cluster'), value: (c) => c.name, cell: (c) => <><Link to={{ page: 'map', query: { cluster: c.name } }}>{c.name}</Link>{c.self && <span class="quiet"> {t('here')}</span>}</> },
     { key: 'health', title: t('health'), value: (c) => worstFirst(c.health), cell: (c) => (c.state === 'ready' ? <Chip health={c.health} /> : <ClusterState name={c.name} otherwise={c.state} />) },
     { key: 'region', title: t('region'), minor: true, value: (c) => c.region },
-    ...callColumns<Cluster>(),
+    ...callColumns(shown),
     { key: 'state', title: t('state'), minor: true, value: (c) => known(stateOf(c.name) || c.state) },
     { key: 'trip', title: t('trip'), number: true, minor: true, value: (c) => c.roundTripMs, cell: (c) => milliseconds(c.roundTripMs, l) },
     { key: 'seen', title: t('seen'), number: true, minor: true, value: (c) => c.lastSeenSeconds, cell: (c) => c.self ? '' : c.lastSeenSeconds !== null && c.lastSeenSeconds < 10 ? t('justNow') : duration(c.lastSeenSeconds, l) },
@@ -129,7 +130,7 @@ export function Calls({ roads }: { roads: Road[] }) {
     { key: 'attempts', title: t('attempts'), number: true, minor: true, value: (r) => r.attempts, cell: (r) => whole(r.attempts, l) },
     { key: 'received', title: t('received'), number: true, minor: true, value: (r) => r.received, cell: (r) => whole(r.received, l) },
     { key: 'lost', title: t('lost'), number: true, value: (r) => r.lost, cell: (r) => <span class={r.lost ? 'bad' : ''}>{whole(r.lost, l)}</span> },
-    { key: 'p99', title: t('p99'), number: true, minor: true, value: (r) => r.p99Ms, cell: (r) => milliseconds(r.p99Ms, l) },
+    ...sessionColumns(roads, [{ key: 'p99', title: t('p99'), number: true, minor: true, value: (r) => r.p99Ms, cell: (r) => milliseconds(r.p99Ms, l) }]),
   ]
   return <Table name="calls" rows={roads} columns={columns} id={(r) => r.from + ' ' + r.to} order="from" own="by" empty={<p class="quiet">{t('callsNone')}</p>} />
 }

@@ -20,7 +20,7 @@ export function ServicePage({ data: s }: { data: Detail }) {
     { key: 'health', title: t('health'), value: (p) => worstFirst(p.health), cell: (p) => <>{p.unreachable ? <ClusterState name={p.cluster} otherwise={p.unreachable} /> : <Chip health={p.health} />}{stateOf(p.cluster) === 'drained' && <> <ClusterState name={p.cluster} otherwise="" /></>}{p.downSince && <> {t('sinceThen', { time: moment(p.downSince, l) })}</>}
       {p.unreachable && p.routing && <> {t('unreachableExporter', { age: duration(p.ageSeconds, l), routing: t(routingText[p.routing]) })}</>}</> },
     { key: 'ready', title: t('running'), number: true, value: (p) => p.healthy, cell: (p) => `${p.unreachable ? '?' : whole(p.healthy, l)} / ${whole(p.total, l)}` },
-    ...callColumns<Place>(),
+    ...callColumns(s.places),
     { key: 'localities', title: t('localities'), minor: true, value: (p) => Object.entries(p.localities).map(([zone, n]) => `${zone} (${p.unreachable ? '?' : n})`).join(', ') },
   ]
   if (seconds(route.value.query['at']) === null) { // how old it was earlier nobody remembers
@@ -30,7 +30,7 @@ export function ServicePage({ data: s }: { data: Detail }) {
     { key: 'caller', title: t('caller'), value: (c) => [c.cluster, c.namespace, c.workload].filter(Boolean).join('/') || t('anonymous'), cell: (c) => <span title={c.principal}>{[c.cluster, c.namespace, c.workload].filter(Boolean).join('/') || t('anonymous')}</span> },
     { key: 'server', title: t('server'), value: (c) => [c.to, c.server].filter(Boolean).join('/'), cell: (c) => [c.to, c.server].filter(Boolean).join('/') || <span class="bad">{t('nobody')}</span> },
     { key: 'health', title: t('health'), value: (c) => worstFirst(c.health), cell: (c) => <Chip health={c.health} /> },
-    ...callColumns<Caller>(),
+    ...callColumns(s.callers),
     { key: 'attempts', title: t('attempts'), number: true, minor: true, value: (c) => c.attempts, cell: (c) => whole(c.attempts, l) },
     { key: 'received', title: t('received'), number: true, minor: true, value: (c) => c.received, cell: (c) => whole(c.received, l) },
     { key: 'lost', title: t('lost'), number: true, value: (c) => c.lost, cell: (c) => <span class={c.lost ? 'bad' : ''}>{whole(c.lost, l)}</span> },

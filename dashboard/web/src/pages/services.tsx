@@ -6,19 +6,22 @@ import { inDeadCluster, onlyInDeadClusters, succeeded } from '../states'
 import { Table, type Shown } from '../table'
 import { language, t } from '../text'
 import { denied } from './denials'
+import { sessionColumns } from './sessions'
 
 const severity: Health[] = ['down', 'failing', 'denying', 'degraded', 'stale', 'unknown', 'well', 'idle']
 export const worstFirst = (h: Health) => severity.indexOf(h)
 
 /** callColumns are those of anything that is called. */
-export function callColumns<T extends Calls>(): Shown<T>[] {
+export function callColumns<T extends Calls>(rows: T[]): Shown<T>[] {
   const l = language.value
   return [
     { key: 'rate', title: t('rate'), number: true, value: (r) => r.rps, cell: (r) => rate(r.rps, l) },
-    { key: 'success', title: t('success'), number: true, value: succeeded, cell: (r) => <span class={r.errors || denied(r) ? 'bad' : ''}>{percent(succeeded(r), l)}</span> },
+    { key: 'success', title: t('success'), number: true, value: succeeded, cell: (r) => <span class={r.errors || r.interrupted || denied(r) ? 'bad' : ''}>{percent(succeeded(r), l)}</span> },
     { key: 'denied', title: t('deniedCalls'), number: true, value: (r) => r.requests === null ? null : denied(r), cell: (r) => <span class={denied(r) ? 'bad' : ''}>{whole(r.requests === null ? null : denied(r), l)}</span> },
-    { key: 'p50', title: t('p50'), number: true, minor: true, value: (r) => r.p50Ms, cell: (r) => milliseconds(r.p50Ms, l) },
-    { key: 'p99', title: t('p99'), number: true, minor: true, value: (r) => r.p99Ms, cell: (r) => milliseconds(r.p99Ms, l) },
+    ...sessionColumns(rows, [
+      { key: 'p50', title: t('p50'), number: true, minor: true, value: (r) => r.p50Ms, cell: (r) => milliseconds(r.p50Ms, l) },
+      { key: 'p99', title: t('p99'), number: true, minor: true, value: (r) => r.p99Ms, cell: (r) => milliseconds(r.p99Ms, l) },
+    ]),
   ]
 }
 
@@ -28,7 +31,7 @@ export function Services({ data }: { data: Pages['services'] }) {
       ? <Link to={{ page: 'service', namespace: s.namespace, name: s.name }}><span class="quiet">{s.namespace}/</span>{s.name}</Link> : s.host },
     { key: 'health', title: t('health'), value: (s) => worstFirst(onlyInDeadClusters(s) ? 'down' : s.health),
       cell: (s) => (s.health === 'stale' && onlyInDeadClusters(s) ? <ClusterState name="" otherwise="dead" /> : <Chip health={s.health} />) },
-    ...callColumns<Service>(),
+    ...callColumns(data.items),
     { key: 'where', title: t('where'), minor: true, value: (s) => s.places.map((p) => p.cluster).join(' '), cell: (s) => <Places of={s} /> },
   ]
   return (

@@ -9,6 +9,7 @@ import { choose, route } from '../route'
 import { shell } from '../rows'
 import { Table, type Shown } from '../table'
 import { known, language, t, type Key } from '../text'
+import { loadText } from './sessions'
 
 const kinds: [keyof Losses, Key][] = [['clusters', 'cluster'], ['zones', 'zone'], ['gateways', 'gateway'], ['links', 'link'], ['evictions', 'eviction']]
 
@@ -68,8 +69,8 @@ function Answer({ data, factor }: { data: Forecast; factor: number }) {
     { key: 'caller', title: t('caller'), value: (m) => m.workload },
     { key: 'host', title: t('service'), value: (m) => m.host },
     { key: 'cluster', title: t('cluster'), value: (m) => m.cluster, cell: (m) => m.cluster ? <Named cluster={m.cluster} /> : <span class="bad">{t('nobody')}</span> },
-    { key: 'now', title: t('now'), number: true, value: (m) => m.before, cell: (m) => rate(m.before, l) },
-    { key: 'then', title: t('then'), number: true, value: (m) => m.after, cell: (m) => rate(m.after, l) },
+    { key: 'now', title: t('now'), number: true, value: (m) => m.before, cell: (m) => loadText({ rps: m.before, openConnections: m.openBefore ?? 0 }) },
+    { key: 'then', title: t('then'), number: true, value: (m) => m.after, cell: (m) => loadText({ rps: m.after, openConnections: m.openAfter ?? 0 }) },
   ]
   return (
     <>

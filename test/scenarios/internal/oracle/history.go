@@ -36,6 +36,7 @@ const (
 	Lasting   Law = "a session outlasts harmless events"
 	Unmoved   Law = "a neutral change does not move calls"
 	Counted   Law = "stat agrees with the servers"
+	Visible   Law = "every client that a server saw is an edge, and no other client is"
 	Gated     Law = "a rotation waits for a proxy that is down"
 	Loaded    Law = "a run has enough traffic"
 )

@@ -102,10 +102,14 @@ func Run(t *testing.T, cfg Config, s *scenario.Scenario) []oracle.Violation {
 	if ok {
 		r.compareCounts()
 	}
+	history := r.load.history(r.steps) // without the next calls, which hold sessions on flows that promise none
+	if ok && !r.Older {
+		r.compareEdges()
+	}
 	if n := plaintext(); n > 0 {
 		r.violate(oracle.Encrypted, scenario.Flow{}, fmt.Sprintf("%d packets on the link between clusters show a payload", n))
 	}
-	violations, tally := r.load.history(r.steps).Judge()
+	violations, tally := history.Judge()
 	for _, v := range violations {
 		r.record(v)
 	}
