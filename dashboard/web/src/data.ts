@@ -147,7 +147,7 @@ export interface Explanation {
 }
 
 export interface Step { step: string; decision: string; reason: string; object: string; path: string; rejected: { object: string; reason: string }[] }
-export interface Share { cluster: string; zone: string; subset: string; host: string; predicted: number; measured: number | null; endpoints: Endpoint[] }
+export interface Share { cluster: string; zone: string; subset: string; host: string; predicted: number; chosen?: boolean; measured: number | null; endpoints: Endpoint[] }
 export interface Endpoint { name: string; healthy: boolean; weight: number; priority: number; excluded: string; idle: string }
 
 /** Called is what one workload calls of a service: what each place should get, and got. */

@@ -23,7 +23,7 @@ export function shareColumns(shares: Share[]): Shown<Share>[] {
     { key: 'cluster', title: t('cluster'), value: (s) => s.cluster, cell: (s) => s.cluster || <span class="bad">{t('nobody')}</span> },
     { key: 'zone', title: t('zone'), minor: true, value: (s) => s.zone },
     { key: 'subset', title: t('subset'), value: (s) => s.subset },
-    { key: 'share', title: t('share'), number: true, value: (s) => s.predicted, cell: (s) => <span class="part"><meter min={0} max={1} value={s.predicted} {...(s.cluster ? {} : lost)} aria-hidden="true" /> {percent(s.predicted, l)}</span> },
+    { key: 'share', title: t('share'), number: true, value: (s) => s.predicted, cell: (s) => s.chosen ? <span class="quiet">{t('clientsChoice')}</span> : <span class="part"><meter min={0} max={1} value={s.predicted} {...(s.cluster ? {} : lost)} aria-hidden="true" /> {percent(s.predicted, l)}</span> },
     { key: 'measured', title: t('measured'), number: true, value: (s) => s.measured, cell: (s) => percent(s.measured, l) },
     { key: 'endpoints', title: t('instances'), minor: true, value: (s) => s.endpoints.length, cell: (s) => <>{s.endpoints.map((e) => {
       const why = e.excluded || e.idle
