@@ -7,6 +7,8 @@ import (
 	"time"
 
 	"golang.org/x/time/rate"
+
+	"isthmus.dev/isthmus/internal/backoff"
 )
 
 const (
@@ -14,6 +16,9 @@ const (
 	admitRate, admitBurst = 2000, 500
 	// maxHandshakes run at a time, so a replica that is short of CPU admits fewer connections instead of timing all of them out.
 	maxHandshakes = 128
+	// With crowd handshakes at a time, a replica counts as crowded for crowdedFor. Yield then waits, for at most maxYield.
+	crowd                = 16
+	crowdedFor, maxYield = 2 * time.Second, 7 * time.Second
 	// replyWait is how long a handshake that waits for its client counts among them.
 	replyWait = 500 * time.Millisecond
 	// Beyond maxQueued waiting connections, only a source address with fewer than fewQueued gets a place, up to twice as many in all.
@@ -33,12 +38,28 @@ func (l *listener) admit(ctx context.Context) {
 		if c == nil {
 			return
 		}
+		if len(turns) >= crowd {
+			l.balancer.crowdedUntil.Store(new(time.Now().Add(crowdedFor)))
+		}
 		c.release = sync.OnceFunc(func() { <-turns })
 		l.balancer.add(c)
 		select {
 		case l.admitted <- c:
 		case <-ctx.Done():
 			c.Close()
+		}
+	}
+}
+
+// Yield waits while many proxies connect at once, so that work which can wait leaves them the CPU.
+func (b *Balancer) Yield(ctx context.Context) {
+	for limit := time.Now().Add(maxYield); ; {
+		until := b.crowdedUntil.Load()
+		if until == nil {
+			return
+		}
+		if wait := min(time.Until(*until), time.Until(limit)); wait <= 0 || !backoff.Sleep(ctx, wait) {
+			return
 		}
 	}
 }

@@ -16,6 +16,7 @@ import (
 	"net"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"isthmus.dev/isthmus/internal/backoff"
@@ -35,7 +36,8 @@ const (
 
 // Balancer admits and closes the TCP connections of one replica's proxies.
 type Balancer struct {
-	log *slog.Logger
+	log          *slog.Logger
+	crowdedUntil atomic.Pointer[time.Time] // nil: it never was
 
 	mu        sync.Mutex // guards below, and the fields of conn that say so
 	listeners map[*listener]bool

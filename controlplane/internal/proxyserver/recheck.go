@@ -10,6 +10,7 @@ import (
 	"google.golang.org/grpc/peer"
 	"google.golang.org/grpc/status"
 
+	"isthmus.dev/isthmus/api/workload"
 	"isthmus.dev/isthmus/trust/identity"
 )
 
@@ -50,6 +51,9 @@ func (r *recheckedStream) RecvMsg(m any) error { return cmp.Or(r.ServerStream.Re
 
 // SendMsg implements grpc.ServerStream.
 func (r *recheckedStream) SendMsg(m any) error {
+	if _, ack := m.(*workload.TrafficAck); ack { // the agent sums up its metrics until it gets this
+		r.server.Port.balancer.Yield(r.Context())
+	}
 	if err := r.check(); err != nil {
 		return err
 	}
