@@ -20,11 +20,12 @@ var hello = []byte{recordHandshake, 3, 1, 0, 2, 'h', 'i'}
 // port is an in-memory listener behind a Balancer. Its server echoes the hello after work, and then reads.
 type port struct {
 	net.Listener
-	conns   chan net.Conn
-	closed  chan struct{}
-	dialed  atomic.Int64
-	cpu     chan struct{} // one handshake is computed at a time
-	slowest atomic.Int64  // the longest time from Accept to the echo
+	balancer *Balancer
+	conns    chan net.Conn
+	closed   chan struct{}
+	dialed   atomic.Int64
+	cpu      chan struct{} // one handshake is computed at a time
+	slowest  atomic.Int64  // the longest time from Accept to the echo
 }
 
 func (p *port) Accept() (net.Conn, error) {
@@ -47,7 +48,8 @@ func (c fromConn) RemoteAddr() net.Addr { return c.remote }
 
 func newPort(t *testing.T, work time.Duration) *port {
 	p := &port{conns: make(chan net.Conn), closed: make(chan struct{}), cpu: make(chan struct{}, 1)}
-	l := New(slog.New(slog.DiscardHandler)).Listener(p)
+	p.balancer = New(slog.New(slog.DiscardHandler))
+	l := p.balancer.Listener(p)
 	t.Cleanup(func() { l.Close() })
 	go func() {
 		for c, err := l.Accept(); err == nil; c, err = l.Accept() {
@@ -109,6 +111,21 @@ func TestBusyReplicaCompletesEachHandshakeInTime(t *testing.T) {
 			t.Errorf("all took %v of fake time, and the slowest handshake %v", took, time.Duration(p.slowest.Load()))
 		}
 	})
+}
+
+func TestYieldWaitsOnlyForACrowd(t *testing.T) {
+	for proxies, want := range map[int]time.Duration{crowd - 1: 0, 1000: maxYield} {
+		synctest.Test(t, func(t *testing.T) {
+			p, done := newPort(t, 20*time.Millisecond), make(chan time.Duration)
+			go func() { done <- p.handshake(t, "192.0.2.1", proxies) }()
+			synctest.Wait()
+			start := time.Now()
+			if p.balancer.Yield(t.Context()); time.Since(start) != want {
+				t.Errorf("beside %d handshakes it waited %v of fake time, want %v", proxies, time.Since(start), want)
+			}
+			<-done
+		})
+	}
 }
 
 func TestSilentClientsDelayNoProxyAndAreClosed(t *testing.T) {
