@@ -88,7 +88,7 @@ const (
 	Down     Health = "down"     // nobody is there to answer
 	Failing  Health = "failing"  // one in a hundred calls fails, or more
 	Denying  Health = "denying"  // the mesh denies more than one in twenty calls
-	Degraded Health = "degraded" // some instances are not ready
+	Degraded Health = "degraded" // some instances are not ready, or clients had to reconnect
 	Stale    Health = "stale"    // what is known is old
 	Unknown  Health = "unknown"
 	Well     Health = "well"
@@ -106,11 +106,15 @@ func worst(all ...Health) Health {
 }
 
 func healthOf(c Calls) Health {
-	if c.SuccessRate != nil && 1-*c.SuccessRate >= failing {
+	failed := c.SuccessRate != nil && 1-*c.SuccessRate >= failing
+	reconnected := c.Interrupted > 0 && c.Open > 0 && c.Errors != nil && *c.Errors == 0
+	switch {
+	case failed && !reconnected:
 		return Failing
-	}
-	if c.tooMany(c.Requests) {
+	case c.tooMany(c.Requests):
 		return Denying
+	case failed:
+		return Degraded
 	}
 	return Well
 }

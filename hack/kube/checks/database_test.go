@@ -56,7 +56,7 @@ func TestDatabaseAcrossClusters(t *testing.T) {
 		return len(slices.DeleteFunc(d.sessionsToWest(), func(s string) bool { return !slices.Contains(held, s) }))
 	}
 	at("steady", func() {
-		d.step("1-steady", "west")
+		d.step("1-steady", "west", "well")
 		held = d.sessionsToWest()
 		east.shell(t, "shop", "writer/writer", "curl -sS -m 5 starting-0.west.starting.shop.svc.clusterset.local:8080", `"pod"`)
 		for _, c := range clusters[:2] {
@@ -69,23 +69,23 @@ func TestDatabaseAcrossClusters(t *testing.T) {
 		d.dashboard.screenshot(t, "/explain?from=writer.shop&host=mongo-0.west.mongo.shop.svc.clusterset.local", "1-steady-explain", "mongo-0")
 	})
 	at("rotated", func() {
-		if d.step("2-rotated", "west"); surviving() != len(held) {
+		if d.step("2-rotated", "west", "well"); surviving() != len(held) {
 			t.Errorf("the rotation closed sessions: before %v, after %v", held, d.sessionsToWest())
 		}
 	})
 	at("restarted", func() {
 		eventually(t, "the old gateway closes its sessions", func() error { return unless(surviving() == 0, "some of %v are open", held) })
-		d.step("3-restarted", "west")
+		d.step("3-restarted", "west", "degraded")
 	})
 	at("cut", func() {
 		west.fault(t, "link-cut")
 		t.Cleanup(func() { west.fault(t, "link-heal") })
-		d.step("4-cut", "east")
+		d.step("4-cut", "east", "failing")
 		d.dashboard.screenshot(t, "/map", "4-cut-map", "writer")
 	})
 	at("healed", func() {
 		west.fault(t, "link-heal")
-		d.step("5-healed", "west")
+		d.step("5-healed", "west", "well")
 	})
 	at("finished", func() {})
 }
@@ -140,7 +140,8 @@ func (d *database) sessionsToWest() []string {
 }
 
 // step waits for writes to a primary in some cluster, and then for reports that agree. The test continues if they do not.
-func (d *database) step(name, primary string) {
+// health is that of the writer's connections to west.
+func (d *database) step(name, primary, health string) {
 	t, begin, log := d.t, time.Now(), d.writerLog()
 	earlier := len(log)
 	eventually(t, name+": writes to "+primary, func() error {
@@ -151,11 +152,14 @@ func (d *database) step(name, primary string) {
 	writing := time.Now()
 	for {
 		open := len(d.sessionsToWest())
-		err := errors.Join(d.checkDashboard(primary, open), d.checkWhatIf(primary, open))
+		if primary == "east" { // a close cannot cross the cut link, so the sidecar still holds those sessions
+			open += strings.Count(d.east.shell(t, "shop", "writer/writer", "ss -Htn state close-wait", ""), "\n")
+		}
+		err := errors.Join(d.checkDashboard(primary, health, open), d.checkWhatIf(primary, open))
 		if err == nil {
 			break
 		}
-		if time.Since(writing) > 75*time.Second { // reports cover a minute
+		if time.Since(writing) > patience { // reports cover a minute
 			t.Errorf("%s: %v", name, err)
 			break
 		}
@@ -171,17 +175,17 @@ func (d *database) step(name, primary string) {
 
 // checkDashboard compares the service's page with the writer, which has some connections open to west.
 // The primary is in east only while the link is cut.
-func (d *database) checkDashboard(primary string, open int) error {
+func (d *database) checkDashboard(primary, health string, open int) error {
 	var page struct {
 		Places []struct {
 			Cluster, Unreachable string
 			Healthy, Total       int
 		}
 		Callers []struct {
-			Cluster, Workload, To string
-			MTLS                  *bool
-			OpenConnections       int
-			BytesPerSecond        float64
+			Cluster, Workload, To, Health string
+			MTLS                          *bool
+			OpenConnections               int
+			BytesPerSecond                float64
 		}
 	}
 	if err := d.dashboard.get("service/shop/mongo", &page); err != nil {
@@ -195,6 +199,8 @@ func (d *database) checkDashboard(primary string, open int) error {
 	for _, c := range page.Callers {
 		errs = append(errs, unless(c.Cluster != "" && (c.MTLS == nil || *c.MTLS), "the dashboard shows plaintext: %+v", c))
 		if c.Workload == "writer" {
+			want := map[string]string{"east": "well", "west": health}[c.To]
+			errs = append(errs, unless(c.Health == want, "the dashboard shows %+v; want the health %s", c, want))
 			shown[c.To] += c.OpenConnections
 			bytes[c.To] += c.BytesPerSecond
 		}

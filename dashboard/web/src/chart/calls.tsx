@@ -16,13 +16,15 @@ const seldom = 60_000
 
 const titles: Record<string, Key> = { rate: 'rate', errors: 'failures', denied: 'deniedRate', p50: 'half', p99: 'nearlyAll' }
 
+const isLatency = (c: Chart) => c.name === 'p50' || c.name === 'p99'
+
 /** named says who it is that Prometheus' labels call unknown. */
 function named(all: Charts, who: string): Charts {
   return { ...all, charts: all.charts.map((c) => ({ ...c, lines: c.lines.map((l) => (l.name === 'unknown' ? { ...l, name: who } : l)) })) }
 }
 
 /** CallCharts are the calls to a service or to a cluster: of the last hour, or of longer if the control plane has a Prometheus. */
-export function CallCharts({ query }: { query: { namespace: string; name: string } | { cluster: string } }) {
+export function CallCharts({ query, tcp }: { query: { namespace: string; name: string } | { cluster: string }; tcp?: boolean }) {
   const { since = '1h' } = route.value.query
   const { data: told, failure } = useAsked('charts', '?' + new URLSearchParams({ ...query, since }), since === '1h' ? often : seldom)
   const spans = [...new Set(['1h', ...told?.spans ?? [], since])]
@@ -38,10 +40,10 @@ export function CallCharts({ query }: { query: { namespace: string; name: string
       {failure && <p class="quiet" role="status">{failure.message || t('lostServer')}</p>}
       {!data ? !failure && <p class="quiet" role="status">{t('connecting')}</p> : (
         <>
-          <div class="charts">{data.charts.map((c, i) => (
+          <div class="charts">{data.charts.map((c, i) => !(tcp && isLatency(c) && c.lines.length === 0) && (
             <figure key={c.name}>
               <figcaption><b>{title(c)}</b> <Link to={{ page: 'query', query: { expression: c.expression, since } }}>{t('askMore')}</Link></figcaption>
-              {c.lines.length ? <Plot data={data} which={i} name={c.name} title={`${'cluster' in query ? query.cluster : `${query.namespace}/${query.name}`} · ${title(c)}`} say={(v) => (c.name === 'p50' || c.name === 'p99' ? milliseconds(v, l) : rate(v, l))} /> : <p class="quiet">{t('noValues')}</p>}
+              {c.lines.length ? <Plot data={data} which={i} name={c.name} title={`${'cluster' in query ? query.cluster : `${query.namespace}/${query.name}`} · ${title(c)}`} say={(v) => (isLatency(c) ? milliseconds(v, l) : rate(v, l))} /> : <p class="quiet">{t('noValues')}</p>}
             </figure>
           ))}</div>
           <Numbers data={data} name="calls" title={title} />

@@ -10,7 +10,8 @@ const dotted = [2, 3] // outlines of what is hidden
 export function paint(pen: Pen, s: Scene, v: View, width: number, height: number, c: Colours, say: (l: Line) => string, chosen?: Spot | Line) {
   const at = (p: Point): Point => ({ x: p.x * v.scale + v.x, y: p.y * v.scale + v.y })
   const seen = (p: Point, around: number) => p.x > -around && p.y > -around && p.x < width + around && p.y < height + around
-  const busiest = Math.max(1e-9, ...s.lines.map((l) => l.road.rps))
+  const load = (l: Line) => l.road.rps + (l.road.openConnections ?? 0)
+  const busiest = Math.max(1e-9, ...s.lines.map(load))
   const marked = chosen && highlighted(s, chosen)
   const few = (marked?.size ?? s.lines.length) <= fewLines
   for (const g of s.groups) {
@@ -26,7 +27,7 @@ export function paint(pen: Pen, s: Scene, v: View, width: number, height: number
     if (points.every((p) => p.x < 0) || points.every((p) => p.x > width) || points.every((p) => p.y < 0) || points.every((p) => p.y > height)) continue
     const [well, near] = [l.road.health === 'well' && !l.to.dead, !marked || marked.has(l)]
     const crowded = s.lines.length > 100 && well ? 0.25 : 0.85
-    const ink = { colour: colourOf(l) || c.quiet, width: (1 + (l.routed ? 2 : 3) * Math.sqrt(l.road.rps / busiest)) * Math.min(1, v.scale + 0.2), dash: well ? [] : broken, alpha: !near ? 0.1 : marked ? 1 : crowded }
+    const ink = { colour: colourOf(l) || c.quiet, width: (1 + (l.routed ? 2 : 3) * Math.sqrt(load(l) / busiest)) * Math.min(1, v.scale + 0.2), dash: well ? [] : broken, alpha: !near ? 0.1 : marked ? 1 : crowded }
     if (l.routed && near) pen.line(points, { colour: c.surface, width: ink.width + 3 }) // where two edges cross, one passes over the other
     pen.line(points, ink)
     pen.shape(arrow(points.at(-2)!, points.at(-1)!, 5 + 1.5 * ink.width), ink)

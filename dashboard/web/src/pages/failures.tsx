@@ -77,7 +77,7 @@ export function DependencyTable({ of: s }: { of: Detail }) {
     <>
       <h2>{t('outboundTitle')}</h2>
       <p class="quiet">{t('outboundNote')}</p>
-      <Table name="dependencies" rows={s.dependencies} columns={columns} id={idOf} empty={null} />
+      <Table name="dependencies" rows={s.dependencies} columns={columns.filter((c) => c.key !== 'p99' || s.dependencies.some((d) => d.p99Ms !== null))} id={idOf} empty={null} />
       <Why of={s} />
     </>
   )

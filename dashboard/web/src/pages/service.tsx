@@ -1,7 +1,7 @@
 import { CallCharts } from '../chart/calls'
 import type { Caller, Detail, Place } from '../data'
 import { duration, moment, whole } from '../format'
-import { ClusterState, stateOf } from '../members'
+import { ClusterState, stateOf, unreachable } from '../members'
 import { seconds } from '../moment'
 import { Chip, Command, Link } from '../parts'
 import { route } from '../route'
@@ -15,13 +15,14 @@ import { Shares } from './shares'
 
 export function ServicePage({ data: s }: { data: Detail }) {
   const l = language.value
+  const tcp = s.callers.length > 0 && s.callers.every((c) => c.protocol === 'tcp')
   const places: Shown<Place>[] = [
     { key: 'cluster', title: t('cluster'), value: (p) => p.cluster },
     { key: 'health', title: t('health'), value: (p) => worstFirst(p.health), cell: (p) => <>{p.unreachable ? <ClusterState name={p.cluster} otherwise={p.unreachable} /> : <Chip health={p.health} />}{stateOf(p.cluster) === 'drained' && <> <ClusterState name={p.cluster} otherwise="" /></>}{p.downSince && <> {t('sinceThen', { time: moment(p.downSince, l) })}</>}
       {p.unreachable && p.routing && <> {t('unreachableExporter', { age: duration(p.ageSeconds, l), routing: t(routingText[p.routing]) })}</>}</> },
     { key: 'ready', title: t('running'), number: true, value: (p) => p.healthy, cell: (p) => `${p.unreachable ? '?' : whole(p.healthy, l)} / ${whole(p.total, l)}` },
     ...callColumns(s.places),
-    { key: 'localities', title: t('localities'), minor: true, value: (p) => Object.entries(p.localities).map(([zone, n]) => `${zone} (${p.unreachable ? '?' : n})`).join(', ') },
+    { key: 'localities', title: t('localities'), minor: true, value: (p) => Object.entries(p.localities).map(([zone, n]) => `${zone.replace(/^\/(?=.)/, '')} (${p.unreachable ? '?' : n})`).join(', ') },
   ]
   if (seconds(route.value.query['at']) === null) { // how old it was earlier nobody remembers
     places.push({ key: 'age', title: t('age'), number: true, minor: true, value: (p) => p.ageSeconds, cell: (p) => duration(p.ageSeconds, l) })
@@ -29,7 +30,7 @@ export function ServicePage({ data: s }: { data: Detail }) {
   const callers: Shown<Caller>[] = [
     { key: 'caller', title: t('caller'), value: (c) => [c.cluster, c.namespace, c.workload].filter(Boolean).join('/') || t('anonymous'), cell: (c) => <span title={c.principal}>{[c.cluster, c.namespace, c.workload].filter(Boolean).join('/') || t('anonymous')}</span> },
     { key: 'server', title: t('server'), value: (c) => [c.to, c.server].filter(Boolean).join('/'), cell: (c) => [c.to, c.server].filter(Boolean).join('/') || <span class="bad">{t('nobody')}</span> },
-    { key: 'health', title: t('health'), value: (c) => worstFirst(c.health), cell: (c) => <Chip health={c.health} /> },
+    { key: 'health', title: t('health'), value: (c) => worstFirst(c.health), cell: (c) => c.health === 'well' && unreachable(c.cluster) ? <ClusterState name={c.cluster} otherwise="" /> : <Chip health={c.health} /> },
     ...callColumns(s.callers),
     { key: 'attempts', title: t('attempts'), number: true, minor: true, value: (c) => c.attempts, cell: (c) => whole(c.attempts, l) },
     { key: 'received', title: t('received'), number: true, minor: true, value: (c) => c.received, cell: (c) => whole(c.received, l) },
@@ -52,9 +53,9 @@ export function ServicePage({ data: s }: { data: Detail }) {
       <DependencyTable of={s} />
       {s.namespace && <ServiceChanges namespace={s.namespace} name={s.name} />}
       {s.namespace && <Shares namespace={s.namespace} name={s.name} />}
-      <CallCharts query={{ namespace: s.namespace, name: s.name }} />
+      <CallCharts query={{ namespace: s.namespace, name: s.name }} tcp={tcp} />
       <h2>{t('callers')}</h2>
-      <Table name="callers" rows={s.callers} columns={callers} id={(c) => JSON.stringify([c.cluster, c.namespace, c.workload, c.to, c.server, c.protocol, c.principal])} order="caller" empty={<p class="quiet">{t('callsNone')}</p>} />
+      <Table name="callers" rows={s.callers} columns={callers.filter((c) => !tcp || c.key !== 'attempts')} id={(c) => JSON.stringify([c.cluster, c.namespace, c.workload, c.to, c.server, c.protocol, c.principal])} order="caller" empty={<p class="quiet">{t('callsNone')}</p>} />
       <Command text={`isthmus edges ${s.name} -n ${s.namespace}`} />
     </>
   )

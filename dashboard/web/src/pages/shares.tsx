@@ -48,7 +48,7 @@ export function Shares({ namespace, name }: { namespace: string; name: string })
 function One({ of: c }: { of: Called }) {
   return (
     <section class="called">
-      <h3><Link to={{ page: 'explain', query: { from: c.from, host: c.host } }}>{c.source}</Link> → <code>{c.host}</code> {c.calls > 0 && <span class="quiet">{t('callsMinute', { number: whole(c.calls, language.value) })}</span>}</h3>
+      <h3><Link to={{ page: 'explain', query: { from: c.from, host: c.host } }}>{c.source}</Link> → <code>{c.host}</code> {c.calls > 0 && !c.shares.some((s) => s.chosen) && <span class="quiet">{t('callsMinute', { number: whole(c.calls, language.value) })}</span>}</h3>
       {c.findings.map((f) => <div class="banner" role="alert" key={f.message}><b>{f.code}</b> {f.message} <span class="quiet">{f.fix}</span></div>)}
       {c.shares.length > 0 && <Table name={`${c.source} → ${c.host}`} rows={c.shares} columns={shareColumns(c.shares)} id={shareID} order="-share" empty={null} />}
     </section>
