@@ -29,7 +29,8 @@ func reportsSessions(t *testing.T, s *sidecar) {
 	reason := func(c *grpclogv3.TcpGrpcAccessLogConfig) bool {
 		return strings.Contains(c.String(), "DOWNSTREAM_LOCAL_CLOSE_REASON")
 	}
-	if found := slices.ContainsFunc(everywhere[*grpclogv3.TcpGrpcAccessLogConfig](s.served, xds.ListenerType), reason); !found || clients == 0 {
+	found := slices.ContainsFunc(everywhere[*grpclogv3.TcpGrpcAccessLogConfig](s.served, xds.ListenerType), reason)
+	if !found || clients == 0 {
 		t.Errorf("close reasons are reported: %t; %d listeners report a client's streams", found, clients)
 	}
 }
