@@ -3,11 +3,13 @@ package stat
 import (
 	"cmp"
 	"math"
-	"net/http"
 
 	"isthmus.dev/isthmus/controlplane/telemetry"
 	"isthmus.dev/isthmus/mesh/traffic"
 )
+
+// upgraded is the HTTP status of a WebSocket.
+const upgraded = 101
 
 // interruptions attributes the sessions that a proxy cut to both of their ends, which see an orderly close.
 //
@@ -31,7 +33,7 @@ type sessionCount struct{ peak, closed uint64 }
 // add takes a row, which belongs to the side of, or to none if a gateway counted it.
 func (all interruptions) add(r *telemetry.Row, of *side) {
 	var closed uint64
-	if (r.Closed > 0 || r.Code == http.StatusSwitchingProtocols) && !r.Failed() {
+	if (r.Closed > 0 || r.Code == upgraded) && !r.Failed() {
 		closed = r.Ended()
 	}
 	if closed+r.PeakOpen+r.Interrupted == 0 {

@@ -10,7 +10,6 @@ import (
 	"time"
 
 	accesslogv3 "github.com/envoyproxy/go-control-plane/envoy/config/accesslog/v3"
-	corev3 "github.com/envoyproxy/go-control-plane/envoy/config/core/v3"
 	listenerv3 "github.com/envoyproxy/go-control-plane/envoy/config/listener/v3"
 	dataaccesslogv3 "github.com/envoyproxy/go-control-plane/envoy/data/accesslog/v3"
 	grpclogv3 "github.com/envoyproxy/go-control-plane/envoy/extensions/access_loggers/grpc/v3"
@@ -29,6 +28,9 @@ const (
 	closeTag = "close"
 	interval = 10 * time.Second
 )
+
+// LongMilliseconds is the age from which Envoy reports a stream. The runtime key traffic.Wake.Milliseconds must not exceed it.
+const LongMilliseconds = uint32(traffic.LongConnection / time.Millisecond)
 
 // Interrupted reports whether Envoy closed a connection because its filter chain or its listener had changed.
 func Interrupted(c *dataaccesslogv3.AccessLogCommon) bool {
@@ -84,13 +86,15 @@ func reportStreams(m *hcmv3.HttpConnectionManager) {
 			}
 		}
 	}
-	age := &corev3.RuntimeUInt32{DefaultValue: uint32(traffic.LongConnection.Milliseconds())}
-	long := &accesslogv3.DurationFilter{Comparison: &accesslogv3.ComparisonFilter{Op: accesslogv3.ComparisonFilter_GE, Value: age}}
-	entries.Filter = &accesslogv3.AccessLogFilter{FilterSpecifier: &accesslogv3.AccessLogFilter_OrFilter{OrFilter: &accesslogv3.OrFilter{
-		Filters: []*accesslogv3.AccessLogFilter{
-			entries.Filter, {FilterSpecifier: &accesslogv3.AccessLogFilter_DurationFilter{DurationFilter: long}},
-		},
-	}}}
+	// The logger's own filter for slow requests also selects long streams, which saves each request another filter.
+	if parts := entries.Filter.GetAndFilter().GetFilters(); len(parts) == 2 && parts[0].GetLogTypeFilter() != nil {
+		entries.Filter = parts[1]
+	}
+	for _, f := range entries.Filter.GetOrFilter().GetFilters() {
+		if age := f.GetDurationFilter().GetComparison().GetValue(); age != nil {
+			age.DefaultValue = LongMilliseconds
+		}
+	}
 	rewrite.Edit(entries.GetTypedConfig(), &grpclogv3.HttpGrpcAccessLogConfig{}, addServerIdentity)
 }
 

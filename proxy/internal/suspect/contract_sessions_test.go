@@ -17,7 +17,17 @@ func reportsSessions(t *testing.T, s *sidecar) {
 	for _, m := range everywhere[*hcmv3.HttpConnectionManager](s.served, xds.ListenerType) {
 		for _, log := range m.AccessLog {
 			c := &grpclogv3.HttpGrpcAccessLogConfig{}
-			if log.GetTypedConfig().UnmarshalTo(c) != nil || c.CommonConfig.LogName != traffic.SourceScope {
+			if log.GetTypedConfig().UnmarshalTo(c) != nil || log.Name != "isthmus.entries" {
+				continue
+			}
+			var age uint32
+			for _, f := range log.Filter.GetOrFilter().GetFilters() {
+				age += f.GetDurationFilter().GetComparison().GetValue().GetDefaultValue()
+			}
+			if int64(age) != traffic.LongConnection.Milliseconds() {
+				t.Errorf("%s does not select long streams: %v", m.StatPrefix, log.Filter)
+			}
+			if c.CommonConfig.LogName != traffic.SourceScope {
 				continue
 			}
 			clients++

@@ -22,6 +22,7 @@ import (
 	"isthmus.dev/isthmus/internal/levels"
 	"isthmus.dev/isthmus/mesh/traffic"
 	"isthmus.dev/isthmus/proxy/internal/envoy"
+	"isthmus.dev/isthmus/proxy/internal/sessionlog"
 	"isthmus.dev/isthmus/proxy/line"
 	"isthmus.dev/isthmus/proxy/metrics"
 	"isthmus.dev/isthmus/proxy/metrics/collector"
@@ -179,7 +180,7 @@ func (t *Pipeline) logsOf(sides [2]*workload.TelemetrySide) (logs []*sideLog, ke
 			if status == 0 && ms == 0 {
 				keys[wake.Share] = traffic.WholeShare
 			}
-			for key, least := range map[string]uint32{wake.Status: status, wake.Milliseconds: ms} {
+			for key, least := range map[string]uint32{wake.Status: status, wake.Milliseconds: min(ms, sessionlog.LongMilliseconds)} {
 				if least > 0 {
 					keys[key] = min(least, cmp.Or(keys[key], least))
 				}
