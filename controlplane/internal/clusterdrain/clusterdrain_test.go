@@ -204,7 +204,8 @@ func TestPreviewFollowsEveryRoute(t *testing.T) {
 
 func TestSessionThroughGatewayCountsOnce(t *testing.T) {
 	e := newEast(t, "")
-	series := traffic.Series{Reporter: traffic.Destination, Source: traffic.Party{Cluster: "west"}, Service: db.LocalHost(), Protocol: mesh.TCP}
+	series := traffic.Series{Reporter: traffic.Destination, Source: traffic.Party{Cluster: "west"},
+		Service: db.LocalHost(), Protocol: mesh.TCP}
 	e.metrics.Add(time.Now(), "east", series, traffic.Counts{Opened: 7})
 	status, err := e.open(t, t.TempDir(), true).Status(t.Context(), map[stat.Service]uint64{stat.Service(db): 7})
 	if got, want := fmt.Sprint(status.GetSessions()), "map[db.shop.svc.clusterset.local:7]"; err != nil || got != want {

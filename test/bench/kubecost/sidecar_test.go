@@ -106,7 +106,7 @@ func (t trial) connections(west *cluster) {
 	defer listener.Close()
 	background(t.B, func() {
 		for conn, err := listener.Accept(); err == nil; conn, err = listener.Accept() {
-			go func() { defer conn.Close(); _, _ = io.Copy(conn, conn) }()
+			go func() { _, _ = io.Copy(conn, conn); _ = conn.Close() }()
 		}
 	})
 	t.mesh.scope(t.B, t.east, client.namespace, []string{echoService(server).host()})

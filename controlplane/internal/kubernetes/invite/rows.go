@@ -61,7 +61,7 @@ func (r *row) read(item []byte) error {
 	case err != nil:
 		return hint.Wrap(fmt.Errorf("a value has the wrong type in %.120s", item), form)
 	case len(unknown) > 0:
-		return hint.Wrap(fmt.Errorf("%.80s", unknown[0]), form+"; a token always admits one new cluster, once")
+		return hint.Wrap(fmt.Errorf("%.80s", unknown[0].Error()), form+"; a token always admits one new cluster, once")
 	case strings.ContainsAny(string(r.Name), "*?"):
 		return hint.Wrap(errors.New("a name cannot be a wildcard"), "add a row for each cluster")
 	}
