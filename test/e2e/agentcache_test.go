@@ -13,7 +13,7 @@ import (
 	"google.golang.org/protobuf/proto"
 )
 
-// cachedResources returns the names and bodies of the resources that an agent has stored in its state directory.
+// cachedResources returns the types, bodies and names of the resources that an agent has stored in its state directory.
 // proxy/internal/xdsproxy documents the two files.
 func cachedResources(dir string) (text []byte, err error) {
 	file, err := os.ReadFile(filepath.Join(dir, "xds.cache"))
@@ -37,7 +37,7 @@ func cachedResources(dir string) (text []byte, err error) {
 	for _, r := range slices.Backward(all.Resources) {
 		key := r.Resource.GetTypeUrl() + " " + r.Name
 		if !seen[key] && r.Version != "" {
-			text = fmt.Appendf(text, "%s\n%s\n", r.Resource.GetValue(), r.Name)
+			text = fmt.Appendf(text, "%s\n%s\n%s\n", r.Resource.GetTypeUrl(), r.Resource.GetValue(), r.Name)
 		}
 		seen[key] = true
 	}
