@@ -159,7 +159,7 @@ func (d *database) step(name, primary, health string) {
 		if err == nil {
 			break
 		}
-		if time.Since(writing) > patience { // reports cover a minute
+		if time.Since(writing) > 75*time.Second { // reports cover a minute
 			t.Errorf("%s: %v", name, err)
 			break
 		}
