@@ -3,7 +3,6 @@ package scenarios
 import (
 	"encoding/json"
 	"flag"
-	"fmt"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -17,20 +16,14 @@ import (
 	"isthmus.dev/isthmus/test/scenarios/internal/scenario"
 )
 
-const (
-	// mutantRuns is how many random seeds may pass before a mutant has survived. maxSurvivors allows for unlucky seeds.
-	mutantRuns   = 20
-	maxSurvivors = 2
-)
-
 var mutantsFlag = flag.String("mutants", "*", "a pattern for the names in testdata/mutants")
 
 // mutant is a patch of one file that breaks one promise. Its header names the program to build, and the laws that may reject it.
 type mutant struct {
 	patch, file, program string
 	laws                 []string
-	// needs matches the scenarios that can show the fault. To save time, the others count as passed without being played.
-	needs *regexp.Regexp
+	// scenario shows the fault. It is in the YAML file beside the patch.
+	scenario *scenario.Scenario
 }
 
 func loadMutants(t *testing.T) (mutants []mutant) {
@@ -50,9 +43,9 @@ func loadMutants(t *testing.T) (mutants []mutant) {
 			}
 			return values
 		}
-		needs, err := regexp.Compile(field("Needs: ")[0])
+		s, err := scenario.Load(strings.TrimSuffix(patch, ".patch") + ".yaml")
 		must(t, err)
-		mutants = append(mutants, mutant{absolute(t, patch), field("--- a/")[0], field("Program: ")[0], field("Law: "), needs})
+		mutants = append(mutants, mutant{absolute(t, patch), field("--- a/")[0], field("Program: ")[0], field("Law: "), s})
 	}
 	return mutants
 }
@@ -91,54 +84,32 @@ func (m mutant) build(t *testing.T) string {
 	return dir
 }
 
-// rejects reports whether a seed breaks one of the mutant's laws with the programs in bin, and not with the real ones.
-func (m mutant) rejects(t *testing.T, bin string, seed int) bool {
-	s := scenario.Generate(seed)
-	if !m.needs.MatchString(s.YAML()) {
-		return false
-	}
-	cfg := configure(t, s)
-	cfg.Deadline /= 3
-	cfg.Stop = func(v oracle.Violation) bool { return slices.Contains(m.laws, string(v.Law)) }
-	broken := cfg
-	broken.Bin = bin
-	var found, control []oracle.Violation
-	t.Run(fmt.Sprint("seed-", seed), func(t *testing.T) { found = scenario.Filter(run.Run(t, broken, s), cfg.Stop) })
-	if len(found) == 0 {
-		return false
-	}
-	completed := t.Run(fmt.Sprint("control-", seed), func(t *testing.T) { control = run.Run(t, cfg, s.UpTo(found[0].Step, scenario.Flow{})) })
-	return completed && !slices.ContainsFunc(control, cfg.Stop)
-}
-
 func TestMutantsApply(t *testing.T) {
 	for _, m := range loadMutants(t) {
 		m.apply(t)
 	}
 }
 
-// TestMutants proves that the scenarios detect faults. Each mutant gets seeds of its own.
+// TestMutants proves that the laws detect faults: a mutant's scenario breaks one of its laws, and none with the real programs.
 func TestMutants(t *testing.T) {
-	mutants, first := loadMutants(t), firstSeed(t)
-	table, rejected := make([]string, len(mutants)), make([]bool, len(mutants))
-	t.Run("all", func(t *testing.T) {
-		for i, m := range mutants {
-			name := strings.TrimSuffix(filepath.Base(m.patch), ".patch")
-			table[i] = fmt.Sprintf("%-24s survived", name)
-			t.Run(name, func(t *testing.T) {
-				t.Parallel()
-				bin := m.build(t)
-				for n := 0; n < mutantRuns && !rejected[i]; n++ {
-					if seed := first + i*mutantRuns + n; m.rejects(t, bin, seed) {
-						table[i], rejected[i] = fmt.Sprintf("%-24s rejected in run %2d, by seed %d", name, n+1, seed), true
-					}
+	for _, m := range loadMutants(t) {
+		t.Run(strings.TrimSuffix(filepath.Base(m.patch), ".patch"), func(t *testing.T) {
+			t.Parallel()
+			cfg := configure(t, m.scenario)
+			cfg.Deadline /= 3
+			t.Run("mutant", func(t *testing.T) {
+				broken := cfg
+				broken.Bin = m.build(t)
+				broken.Stop = func(v oracle.Violation) bool { return slices.Contains(m.laws, string(v.Law)) }
+				if !slices.ContainsFunc(run.Run(t, broken, m.scenario), broken.Stop) {
+					t.Errorf("the mutant survived: it broke none of %q", m.laws)
 				}
-				t.Log(table[i])
 			})
-		}
-	})
-	t.Log("\n" + strings.Join(table, "\n"))
-	if n := len(scenario.Filter(rejected, func(r bool) bool { return !r })); n > maxSurvivors || n == len(mutants) {
-		t.Errorf("%d of %d mutants survived %d runs", n, len(mutants), mutantRuns)
+			t.Run("control", func(t *testing.T) {
+				for _, v := range run.Run(t, cfg, m.scenario) {
+					t.Error(v)
+				}
+			})
+		})
 	}
 }

@@ -16,5 +16,5 @@ scenarios-short: build ## run the committed scenarios
 	$(SCENARIOS) -run '^Test(Fixed|MutantsApply)$$' -parallel 4
 
 .PHONY: mutants
-mutants: build ## verify that random scenarios reject deliberately broken builds: [MUTANT=name] [SEED=n]
-	$(SCENARIOS) -run '^TestMutants(Apply)?$$' -failfast -parallel $(PARALLEL) -seed '$(SEED)' -mutants '$(or $(MUTANT),*)'
+mutants: build ## verify that scenarios reject deliberately broken builds: [MUTANT=name]
+	$(SCENARIOS) -run '^TestMutants(Apply)?$$' -parallel $(PARALLEL) -mutants '$(or $(MUTANT),*)'

@@ -1,0 +1,14 @@
+# The only pod inside the boundary dies.
+clusters: 2
+services:
+- {name: web, namespace: shop, clusters: [east, west]}
+pods:
+- {name: web-1, cluster: east, namespace: shop, service: web, version: v1}
+- {name: web-2, cluster: west, namespace: shop, service: web, version: v1}
+- {name: client-1, cluster: east, namespace: shop}
+rules:
+- {kind: DestinationRule, namespace: shop, service: web, destination: {boundary: [cluster/east]}}
+flows:
+- {name: flow-1, from: client-1, to: web, port: 8080, kind: get, bytes: 100}
+events:
+- {do: kill, target: east/web-1/app}

@@ -1,0 +1,15 @@
+# One cluster of a split is cut off.
+clusters: 2
+services:
+- {name: web, namespace: shop, clusters: [east, west]}
+pods:
+- {name: web-1, cluster: east, namespace: shop, service: web, version: v1}
+- {name: web-2, cluster: west, namespace: shop, service: web, version: v1}
+- {name: client-1, cluster: east, namespace: shop}
+rules:
+- {kind: DestinationRule, namespace: shop, service: web}
+- {kind: VirtualService, namespace: shop, service: web, route: {port: 8080, backends: [{service: web, subset: east, weight: 50}, {service: web, subset: west, weight: 50}]}}
+flows:
+- {name: flow-1, from: client-1, to: web, port: 8080, kind: get, bytes: 100}
+events:
+- {do: cut, target: west}

@@ -1,0 +1,10 @@
+# Every pod drops a POST after reading it.
+clusters: 1
+services:
+- {name: web, namespace: shop, clusters: [east]}
+pods:
+- {name: web-1, cluster: east, namespace: shop, service: web, version: v1}
+- {name: web-2, cluster: east, namespace: shop, service: web, version: v1}
+- {name: client-1, cluster: east, namespace: shop}
+flows:
+- {name: flow-1, from: client-1, to: web, port: 8080, kind: post, bytes: 100, drop: true}

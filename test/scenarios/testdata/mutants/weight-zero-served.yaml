@@ -1,0 +1,16 @@
+# One backend has weight 0. Four flows make enough calls to meet a small share.
+clusters: 1
+services:
+- {name: web, namespace: shop, clusters: [east]}
+- {name: canary, namespace: shop, clusters: [east]}
+pods:
+- {name: web-1, cluster: east, namespace: shop, service: web, version: v1}
+- {name: canary-1, cluster: east, namespace: shop, service: canary, version: v1}
+- {name: client-1, cluster: east, namespace: shop}
+rules:
+- {kind: VirtualService, namespace: shop, service: web, route: {port: 8080, backends: [{service: web, weight: 100}, {service: canary, weight: 0}]}}
+flows:
+- {name: flow-1, from: client-1, to: web, port: 8080, kind: get, bytes: 100}
+- {name: flow-2, from: client-1, to: web, port: 8080, kind: get, bytes: 100}
+- {name: flow-3, from: client-1, to: web, port: 8080, kind: get, bytes: 100}
+- {name: flow-4, from: client-1, to: web, port: 8080, kind: get, bytes: 100}
