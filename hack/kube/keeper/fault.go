@@ -139,7 +139,7 @@ func (k *Keeper) loadImage(ctx context.Context, target, file string) error {
 		err := k.reaper.Do(ctx, process.Spec{
 			Name: "load-image", Path: filepath.Join(k.config.Bin, "ctr"), Log: filepath.Join(m.dir, "log", "load-image.log"),
 			Args: []string{"--address", fmt.Sprintf("/proc/%d/root/run/containerd/containerd.sock", pid), "-n", "k8s.io",
-				"images", "import", "--snapshotter", k.config.Snapshotter, file},
+				"images", "import", "--local", "--snapshotter", k.config.Snapshotter, file}, // the transfer API takes twice the CPU
 		})
 		if err != nil {
 			return fmt.Errorf("load %s into node %s: %w", file, m.plan.Name, err)
