@@ -45,8 +45,11 @@ test-kube-lab:
 	cd hack/kube && go test -count=1 $$(go list ./... | grep -v '/checks$$')
 	$(KUBE_CHECKS) -run '^Test($(TESTS_lab))$$'
 
-test-kube-install test-kube-guides test-kube-gateways test-kube-faults test-kube-upgrade:
+test-kube-install test-kube-guides test-kube-faults:
 	$(KUBE_CHECKS) -run '^Test($(TESTS_$(@:test-kube-%=%)))$$'
+
+test-kube-gateways test-kube-upgrade:
+	$(KUBE_CHECKS) -run '^Test($(TESTS_$(@:test-kube-%=%)))$$' -clusters 2
 
 test-kube-mesh:
 	$(KUBE_CHECKS) -skip '^Test($(TESTS_listed)|FleetFromGit|StagedUpgrade|DatabaseAcrossClusters|Restrictive.*|.*Conformance|RealIstio.*|Soak)$$'
