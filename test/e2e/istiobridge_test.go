@@ -119,7 +119,8 @@ func everyPortReaches(t *testing.T, pod clientPod, stage, server string) {
 				}
 			}
 		}
-		got, err := pod.converse(t, "web.shop:8002", "\x00\x01\r\n\r\n"+strings.Repeat(" ", 24))
+		// One line, so that the server reads all of it. Unread bytes turn its close into a reset, which can discard the response.
+		got, err := pod.converse(t, "web.shop:8002", strings.Repeat("\x00\x01", 14)+"\r\n")
 		if strings.Contains(got, "400") != (server != "") {
 			return fmt.Sprintf("%s, opaque bytes: got %q, %v", stage, got, err)
 		}
