@@ -26,18 +26,19 @@ RACE_SHORT := ./federation/tunnel/... ./federation/gossip/... ./federation/strea
 # The end-to-end tests that take minutes each. make test-all runs them.
 LONG := ^Test(Rules|FailoverOfEveryCall|Dashboard|DashboardExplainsIncidents|Guides|Rotation|ChangeUnderLoad|StandsStill|Upgrade|RotationGoesOn|LongTCP|Collector|CollectorTakes|Databases|SlowPeerLosesNothing|RollingRestartFailsNoRequest|SlowPostOutlastsDefaultTimers|BackupAndRestore|SessionsSurviveIdleLimit|ShopUnderFaults|SilentPeerIsAvoidedButNotCut|ObjectThatEnvoyRejectsFailsAlone|GlobalNames|ClusterDrain|Flood|WebSockets|WebSocketBursts|EnvoyStillHasBugs|Books|CorporateCA|UpgradeConstrainsCorporateCA|LongAbsenceOfTheAuthority|RestoredAuthorityDeniesMembersUntilConfirmed|TransferBesideAnOlderRelease|SharedDashboard|HealthReportsDenialsAndCauses|SuggestedPolicyAdmitsObservedClients|FortyControlPlanes|OlderMembersWorkInEachMode|IPv6AtGateways|TunnelSurvivesFaults|ClusterBehindNAT|BridgeToIstio)$$
 UNIT = $(shell go list ./... | grep -v -e /test/e2e -e /test/spire -e /test/release -e /test/machines -e /test/replicas -e /test/networks -e /test/rootkey -e /test/verifiers -e '/test/scenarios$$')
-# The packages of UNIT whose tests start real servers or whole control planes, or simulate a federation. make test-integration runs them.
+# The packages of UNIT whose tests start real servers, whole control planes or pip, or simulate a federation. make test-integration runs them.
 INTEGRATION := federation/peers controlplane/translate test/meshtest controlplane/translate/build controlplane/app proxy/agent \
 	controlplane/internal/drain controlplane/internal/standalone controlplane/telemetry controlplane/telemetry/promapi \
 	federation/gossip federation/streams discovery/etcd proxy/internal/suspect proxy/internal/deadport proxy/internal/priority \
-	proxy/internal/loopback cmd/internal/machine dashboard demo deploy test/compat test/bench
+	proxy/internal/loopback cmd/internal/machine dashboard demo deploy test/compat test/bench controlplane/internal/proxyserver hack
 # make test runs these too, with -short: without Envoy, and with a fifth of each property's inputs.
 SHORTENED := controlplane/translate controlplane/translate/build
 # The end-to-end tests of make test.
 SMOKE := ^Test(Join|FailoverUnderLoad|RotationUnderLoad|DashboardInBrowser)$$
 
 # The slowest packages wait for Envoy and for timers three quarters of the time, so more packages run at once than there are CPUs.
-TEST_PACKAGES = go test -vet=off -p $$(($$(nproc) + 2)) -timeout 20m
+# Less garbage collection saves the compiler, the linker and the tests CPU time. End-to-end tests keep the programs' own settings.
+TEST_PACKAGES = GOGC=300 go test -vet=off -p $$(($$(nproc) + 2)) -timeout 20m
 TEST_E2E = go run ./hack/gotest ./test/e2e/... -vet=off -count=1 -timeout 50m
 
 .PHONY: help
@@ -127,7 +128,7 @@ unit: build ratelimit prometheus ## the package tests of both test and test-inte
 
 unit-quick: build
 	@$(TEST_PACKAGES) $(filter-out $(INTEGRATION:%=isthmus.dev/isthmus/%),$(UNIT))
-	$(TEST_PACKAGES) -short $(SHORTENED:%=./%)
+	$(if $(SHORTENED),$(TEST_PACKAGES) -short $(SHORTENED:%=./%))
 
 unit-integration: build ratelimit prometheus
 	$(TEST_PACKAGES) $(INTEGRATION:%=./%)

@@ -102,7 +102,7 @@ soak: kube-build build ## an hour (SOAK) of changing pods, Services, rules and c
 # The part of test-kube that continuous integration runs: install, join, requests across clusters, ordinary workloads.
 .PHONY: test-kube-short
 test-kube-short: kube-build build
-	$(IN_LAB) go test -vet=off ./checks -short -v -count=1 -timeout 30m \
+	$(IN_LAB) go test -vet=off ./checks -short -v -count=1 -timeout 30m -nodes 1 \
 		-run '^TestInstall$$/^(captured|any_service|service_after_pods|loaded_on_demand|undeclared_ports|balanced|closed|without_sidecars|unusual|validated|as_from_Istio|strict|checked)$$'
 
 .PHONY: bench-kube
