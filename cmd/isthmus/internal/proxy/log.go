@@ -35,7 +35,7 @@ func newProxyLog(g *cli.Globals) *cobra.Command {
 		Use:   "log NAME.NAMESPACE",
 		Short: "Show or set a proxy's log levels",
 		Long: `Shows or sets the log levels of one proxy. Loggers whose names start with "agent" are the agent's,
-and all others Envoy's. The levels are` + strings.Join(logLevels, ", ") + `.
+and all others Envoy's. The levels are ` + strings.Join(logLevels, ", ") + `.
 A changed level lasts until the proxy restarts.`,
 		Example: "  isthmus --context east proxy log reviews-v1-1.shop --level warning,http:debug",
 		Args:    cobra.ExactArgs(1),
