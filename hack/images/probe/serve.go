@@ -11,6 +11,7 @@ import (
 	"net"
 	"net/http"
 	"os"
+	"slices"
 	"strconv"
 	"strings"
 	"sync"
@@ -89,6 +90,10 @@ func (s *server) describe(r *http.Request) facts {
 
 func (f facts) addHeaders(prefix string, headers http.Header) {
 	for name, values := range headers {
+		if name == "Set-Cookie" {
+			// Istio repeats a hash cookie for each weighted destination. A client stores it once.
+			values = slices.Compact(slices.Clone(values))
+		}
 		if !strings.HasPrefix(name, "Probe-") {
 			f[prefix+strings.ToLower(name)] = strings.Join(values, ",")
 		}

@@ -1799,6 +1799,9 @@ cases:
   rule-hash-cookie:
     "client http://reviews/ cookie:pod=1 sticky":
       "200 pod=one-pod:8080 mtls=shop/client host=reviews path=/ >cookie=pod=1 >x-forwarded-proto=http"
+  rule-hash-cookie-weights:
+    "client http://reviews/":
+      "200 pod=reviews-v1:8080 mtls=shop/client host=reviews path=/ <set-cookie=pod=\"RANDOM\"; HttpOnly >x-forwarded-proto=http | 200 pod=reviews-v2:8080 mtls=shop/client host=reviews path=/ <set-cookie=pod=\"RANDOM\"; HttpOnly >x-forwarded-proto=http"
   rule-hash-header:
     "client http://reviews/ x-user:ann sticky":
       "200 pod=one-pod:8080 mtls=shop/client host=reviews path=/ >x-forwarded-proto=http >x-user=ann"
