@@ -6,7 +6,11 @@ calls:
 apiVersion: networking.istio.io/v1
 kind: DestinationRule
 metadata: {name: rule-client-wildcard, namespace: other}
-spec: {host: '*.shop.svc.cluster.local', trafficPolicy: {tls: {mode: DISABLE}}}
+spec:
+  host: '*.shop.svc.cluster.local'
+  trafficPolicy: {tls: {mode: DISABLE}}
+  # Without these, a combination with a route to a subset differs as rule-wildcard-keeps-subsets does.
+  subsets: [{name: v1, labels: {version: v1}}, {name: v2, labels: {version: v2}}]
 ---
 apiVersion: networking.istio.io/v1
 kind: DestinationRule
