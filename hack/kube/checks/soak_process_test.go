@@ -72,9 +72,12 @@ func (r *reading) find(text, before string) float64 {
 // store counts the bytes of a file or Secret. The ledger of issued certificates is only reported: it is a log that is
 // compacted at the limit in docs/limitations.md, which takes about an hour here.
 func (r *reading) store(name string, size int64) {
-	if name == "leaves" || name == "isthmus-state.proxies.leaves" {
+	switch name {
+	case "leaves", "isthmus-state.proxies.leaves":
 		r.values["ledger"] += float64(size)
-	} else {
+	case "xds.journal":
+		r.values["journal"] += float64(size)
+	default:
 		r.values["stored"] += float64(size)
 	}
 }
@@ -205,6 +208,10 @@ func (p *soakProcess) readFiles(r *reading) {
 		}
 		return nil
 	}))
+	// An agent's journal grows to the size of its cache, and then starts again.
+	if journal, stored := r.values["journal"], r.values["stored"]; journal > (1+soakTolerance)*stored {
+		r.fail(fmt.Errorf("the journal has %.0f bytes, and all other files have %.0f", journal, stored))
+	}
 }
 
 // readCertificates reads the chain that a control plane presents to proxies.
