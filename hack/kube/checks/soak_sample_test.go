@@ -3,6 +3,7 @@ package checks
 import (
 	"fmt"
 	"maps"
+	"math"
 	"os"
 	"path/filepath"
 	"slices"
@@ -92,27 +93,25 @@ func (s *soakSampler) addUpReplicas(sample int) {
 	}
 }
 
-// spread describes the last five readings, or all if there are fewer.
-func spread(readings []*reading, name string) (least, median, most float64) {
+// median is that of the last five readings, or of all if there are fewer.
+func median(readings []*reading, name string) float64 {
 	var values []float64
 	for _, r := range readings[max(0, len(readings)-5):] {
 		values = append(values, r.values[name])
 	}
 	slices.Sort(values)
-	return values[0], values[len(values)/2], values[len(values)-1]
+	return values[len(values)/2]
 }
 
-// compare reports each value at a third of the soak and at its end. The tolerance counts from the range of the early readings,
-// because a gateway's connections and an agent's cache rise and fall with the churn.
+// compare reports each value at a third of the soak and at its end.
 func (s *soakSampler) compare(t *testing.T) {
 	var table strings.Builder
 	for _, p := range s.processes {
 		all := s.readings[p]
 		for _, name := range slices.Sorted(maps.Keys(all[0].values)) {
-			least, early, most := spread(all[:len(all)/3], name)
-			_, late, _ := spread(all, name)
+			early, late := median(all[:len(all)/3], name), median(all, name)
 			fmt.Fprintf(&table, "%s\t%s\t%.0f\t%.0f\t%+.1f %%\n", p.name, name, early, late, 100*(late-early)/max(early, 1))
-			if slices.Contains(soakFigures, name) && (late < (1-soakTolerance)*least || late > (1+soakTolerance)*most) {
+			if slices.Contains(soakFigures, name) && math.Abs(late-early) > soakTolerance*early {
 				t.Errorf("%s: %s is %.0f at minute %d and %.0f at minute %d", p.name, name, early, len(all)/3, late, len(all))
 			}
 		}
