@@ -19,13 +19,6 @@ var knownFailures = []known{
 		[]oracle.Law{oracle.Available, oracle.Harmless, oracle.Brief, oracle.Voluntary},
 		func(v oracle.Violation, _ oracle.Expectation) bool { return v.Flow.Abrupt },
 	},
-	// Protocol detection connects a silent client to the server. stat counts that unused connection beside the later request.
-	{
-		[]oracle.Law{oracle.Counted},
-		func(v oracle.Violation, _ oracle.Expectation) bool {
-			return v.Flow.PauseMs > 0 && slices.Contains(v.State.Service(v.Flow.To).Undeclared, v.Flow.Port)
-		},
-	},
 }
 
 func isKnown(v oracle.Violation) bool {

@@ -100,11 +100,12 @@ func (m model) candidates(rule scenario.Rule, route scenario.Route, b scenario.B
 	c.by, c.destination = by, d
 	everywhere := m.spans(v, by)
 	// Without an export, a global name never leaves the cluster, and so is exempt from boundaries.
-	bounded := everywhere && slices.ContainsFunc(v.Clusters, func(cluster string) bool {
+	imported := slices.ContainsFunc(v.Clusters, func(cluster string) bool {
 		return m.exported(scenario.Pod{Cluster: cluster, Namespace: v.Namespace, Service: v.Name})
 	})
 	inside := func(p scenario.Pod) bool {
-		return !bounded || m.inside(p, v, by) && (rule.Route.Ingress || m.inside(p, m.Service(m.flow.To), m.flow.By))
+		exempt := !everywhere || !imported && p.Cluster == m.caller.cluster
+		return exempt || m.inside(p, v, by) && (rule.Route.Ingress || m.inside(p, m.Service(m.flow.To), m.flow.By))
 	}
 	steady, calm := m, d
 	steady.Drained, calm.SpillOnLoad = nil, false
