@@ -21,6 +21,13 @@ const (
 	replyLocalAddress, replyRemoteAddress = 8, 24
 )
 
+// boundInactive is TCP_BOUND_INACTIVE, the state of a socket that is only bound. The kernel lists these whatever
+// port is requested.
+const boundInactive = 13
+
+// skippedStates are those of sockets that are neither a listener nor an accepted connection.
+const skippedStates uint32 = 1<<unix.BPF_TCP_TIME_WAIT | 1<<unix.BPF_TCP_SYN_RECV | 1<<unix.BPF_TCP_NEW_SYN_RECV | 1<<boundInactive
+
 // listSockets returns the connections that a process holds on a local TCP port in the IP family of at, and
 // the sorted inodes of its listeners.
 func listSockets(at netip.AddrPort) (open []connection, listeners []uint32, err error) {
@@ -35,7 +42,7 @@ func listSockets(at netip.AddrPort) (open []connection, listeners []uint32, err 
 	if at.Addr().Is6() {
 		request[0] = unix.AF_INET6
 	}
-	binary.NativeEndian.PutUint32(request[requestStates:], ^uint32(1<<unix.BPF_TCP_TIME_WAIT|1<<unix.BPF_TCP_SYN_RECV|1<<unix.BPF_TCP_NEW_SYN_RECV))
+	binary.NativeEndian.PutUint32(request[requestStates:], ^skippedStates)
 	binary.BigEndian.PutUint16(request[requestPort:], port)
 	replies, err := conn.Execute(netlink.Message{
 		Header: netlink.Header{Type: unix.SOCK_DIAG_BY_FAMILY, Flags: netlink.Request | netlink.Dump}, Data: request,
