@@ -17,7 +17,8 @@ const openDelay = 30 * time.Second
 
 // edge is a row of isthmus edges.
 type edge struct {
-	Source, Destination               struct{ Cluster, Workload string }
+	Source, Destination               struct{ Cluster, Service, Workload string }
+	Protocol                          string
 	Requests, Errors, OpenConnections int
 	MTLS                              *bool
 }

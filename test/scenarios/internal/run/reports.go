@@ -76,6 +76,7 @@ func (l *load) servedLately(f scenario.Flow) bool {
 }
 
 // compareCounts sends requests to a quiet mesh, and verifies that stat counts each once, at the cluster that served it.
+// It also counts the TCP connection that a silent client may open first (reference/protocols.md#silent-clients).
 func (r *runner) compareCounts() {
 	flows := scenario.Filter(r.state.Flows, func(f scenario.Flow) bool {
 		e := oracle.Expect(r.state, f)
@@ -90,14 +91,18 @@ func (r *runner) compareCounts() {
 	// The counts of earlier calls may still arrive, so a mismatch is measured again.
 	problem := await(r.Deadline, func() string {
 		time.Sleep(3 * time.Second)
-		before := r.stat(f)
-		want := maps.Clone(before)
-		for _, c := range r.load.burst(f, 2*users) {
+		before, connectionsBefore := r.requests(f)
+		want, calls := maps.Clone(before), r.load.burst(f, 2*users)
+		for _, c := range calls {
 			want[r.state.Pod(c.Server).Cluster]++
 		}
 		return await(oracle.Grace, func() string {
-			if got := r.stat(f); !maps.Equal(got, want) {
+			got, connections := r.requests(f)
+			if !maps.Equal(got, want) {
 				return fmt.Sprintf("the requests by cluster went from %v to %v, want %v", before, got, want)
+			}
+			if opened := connections - connectionsBefore; opened > len(calls) {
+				return fmt.Sprintf("%d silent clients opened %d TCP connections", len(calls), opened)
 			}
 			return ""
 		})
@@ -105,6 +110,22 @@ func (r *runner) compareCounts() {
 	if problem != "" {
 		r.violate(oracle.Counted, f, problem)
 	}
+}
+
+// requests returns stat's counts. If the flow's client is silent on an undeclared port, it returns the TCP connections apart.
+func (r *runner) requests(f scenario.Flow) (byCluster map[string]int, connections int) {
+	byCluster = r.stat(f)
+	if f.PauseMs == 0 || !slices.Contains(r.state.Service(f.To).Undeclared, f.Port) {
+		return byCluster, 0
+	}
+	for _, e := range r.edges(cmp.Or(r.state.Pod(f.From).Cluster, scenario.East)) {
+		if e.Protocol == "tcp" && e.Destination.Service == f.To {
+			byCluster[e.Destination.Cluster] -= e.Requests
+			connections += e.Requests
+		}
+	}
+	maps.DeleteFunc(byCluster, func(_ string, count int) bool { return count == 0 })
+	return byCluster, connections
 }
 
 // stat returns the requests to a flow's service by cluster, as its caller's cluster reports them.
