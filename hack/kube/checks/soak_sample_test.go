@@ -17,6 +17,8 @@ const (
 	sampleEvery = time.Minute
 	// soakTolerance is by how much a figure may change, as a fraction of its earlier value.
 	soakTolerance = 0.1
+	// soakWindow is the number of readings in a figure. It covers whole periods, so that each phase of the churn has equal weight.
+	soakWindow = int(2 * soakPeriod / sampleEvery)
 )
 
 // soakFigures are compared. The other values of a reading are only reported.
@@ -93,14 +95,22 @@ func (s *soakSampler) addUpReplicas(sample int) {
 	}
 }
 
-// median is that of the last five readings, or of all if there are fewer.
-func median(readings []*reading, name string) float64 {
+// typical is the mean of the last soakWindow readings, without the lowest and the highest. A gateway's descriptors follow its
+// connections, which come and go with the churn, so fewer readings can differ by over soakTolerance without a trend.
+func typical(readings []*reading, name string) float64 {
 	var values []float64
-	for _, r := range readings[max(0, len(readings)-5):] {
+	for _, r := range readings[max(0, len(readings)-soakWindow):] {
 		values = append(values, r.values[name])
 	}
 	slices.Sort(values)
-	return values[len(values)/2]
+	if len(values) > 2 {
+		values = values[1 : len(values)-1]
+	}
+	sum := 0.0
+	for _, value := range values {
+		sum += value
+	}
+	return sum / float64(len(values))
 }
 
 // compare reports each value at a third of the soak and at its end.
@@ -109,7 +119,7 @@ func (s *soakSampler) compare(t *testing.T) {
 	for _, p := range s.processes {
 		all := s.readings[p]
 		for _, name := range slices.Sorted(maps.Keys(all[0].values)) {
-			early, late := median(all[:len(all)/3], name), median(all, name)
+			early, late := typical(all[:len(all)/3], name), typical(all, name)
 			fmt.Fprintf(&table, "%s\t%s\t%.0f\t%.0f\t%+.1f %%\n", p.name, name, early, late, 100*(late-early)/max(early, 1))
 			if slices.Contains(soakFigures, name) && math.Abs(late-early) > soakTolerance*early {
 				t.Errorf("%s: %s is %.0f at minute %d and %.0f at minute %d", p.name, name, early, len(all)/3, late, len(all))
