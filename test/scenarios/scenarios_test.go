@@ -59,8 +59,8 @@ func firstSeed(t *testing.T) int {
 	return seed
 }
 
-// previousRelease is what a scenario's older cluster runs. The oracle's model.older marks where it behaves differently.
-const previousRelease = "bd364d8b"
+// previousRelease is what a scenario's older cluster runs.
+const previousRelease = "21c53458"
 
 var buildPrevious = sync.OnceValues(func() ([]byte, error) {
 	build := exec.Command("../../hack/compat/build.sh", previousRelease)

@@ -16,10 +16,10 @@ import (
 	"isthmus.dev/isthmus/mesh"
 )
 
-// These match the versions that proxies report; see docs/reference/compatibility.md. A pin may go back to the previous release.
+// These match the versions that proxies report; see docs/reference/compatibility.md. A pin may go back to 0.5.0.
 var (
-	previousRelease = regexp.MustCompile(`bd364d8b|^v?0\.5\.0$`)
-	earlierRelease  = regexp.MustCompile(`^v?0\.[0-4]\.|^(afcd4a57|24c33dad|7f4d5442|733aa107)`)
+	oldestPin      = regexp.MustCompile(`bd364d8b|^v?0\.5\.0$`)
+	earlierRelease = regexp.MustCompile(`^v?0\.[0-4]\.|^(afcd4a57|24c33dad|7f4d5442|733aa107)`)
 )
 
 // checkPins reports what the pinned proxies lack. Its proxy-versions replaces the general check, which would ask for their restart.
@@ -37,12 +37,12 @@ func checkPins(s *world.Snapshot, pins *proxytags.Pins, own string, proxies []*a
 		namespace, name, _ := strings.Cut(p.GetInstance(), "/")
 		w := s.Workloads.At(mesh.WorkloadName{Namespace: namespace, Name: name})
 		pinned := pins.Tag(namespace) != "" && (w == nil || !w.Machine)
-		previous := previousRelease.MatchString(version)
-		tooOld := !previous && earlierRelease.MatchString(version)
+		oldest := oldestPin.MatchString(version)
+		tooOld := !oldest && earlierRelease.MatchString(version)
 		if !pinned || tooOld {
 			unpinned = append(unpinned, fmt.Sprintf("%s (%s)", p.GetInstance(), version))
 		}
-		if pinned && w != nil && (previous || tooOld) {
+		if pinned && w != nil && (oldest || tooOld) {
 			for _, feature := range missingFeatures(s, w) {
 				lacking[feature] = append(lacking[feature], p.GetInstance())
 			}

@@ -22,6 +22,7 @@ func TestPinnedProxiesAreJudgedByTheirRelease(t *testing.T) {
 	}{
 		{"shop/a", "v0.4.0-289-gbd364d8b", health.OK, health.Warn},
 		{"shop/a", "v0.5.0", health.OK, health.Warn},
+		{"shop/a", "v0.5.0-187-g21c53458", health.OK, health.OK},
 		{"shop/a", "v0.6.0", health.OK, health.OK},
 		{"shop/a", "733aa107", health.Warn, health.Warn},
 		{"other/a", "v0.5.0", health.Warn, health.OK},

@@ -5,8 +5,11 @@ import (
 	"testing"
 )
 
-// stagedPage starts from the previous release, so TestGuide does not run it.
+// stagedPage starts from an earlier release, so TestGuide does not run it.
 const stagedPage = "operations/staged-upgrade.md"
+
+// oldestPin is 0.5.0, the oldest release that proxy.tags supports.
+const oldestPin = "bd364d8b"
 
 const stagedGateway = `
 apiVersion: gateway.networking.k8s.io/v1
@@ -58,12 +61,12 @@ metadata: {name: default, namespace: isthmus-system}
 spec: {routeByHost: true, outboundTrafficPolicy: {mode: REGISTRY_ONLY}}
 `
 
-// TestStagedUpgrade runs the manual's page on a federation of the previous release, under load. West has the CNI plugin.
+// TestStagedUpgrade runs the manual's page on a federation of an earlier release, under load. West has the CNI plugin.
 func TestStagedUpgrade(t *testing.T) {
 	east, west := clusters[0], clusters[1]
 	command, _ := pageCommand(t, stagedPage, "")
 	provideHelm(t, command)
-	command.Env = append(command.Env, "OLD_TAG="+latestRelease)
+	command.Env = append(command.Env, "OLD_TAG="+oldestPin)
 	installStaged(t, east, west)
 	loads := map[string]func() load{}
 	for url, from := range map[string]*cluster{
@@ -79,20 +82,20 @@ func TestStagedUpgrade(t *testing.T) {
 			c.onlyTag(t, system, "", "1")
 			c.kubectl(t, "-n", "shop", "rollout", "restart", "deployment/server")
 		}
-		east.onlyTag(t, "shop", "", latestRelease)
-		west.onlyTag(t, "shop", "", latestRelease)
-		east.onlyTag(t, "staging", "", latestRelease)
+		east.onlyTag(t, "shop", "", oldestPin)
+		west.onlyTag(t, "shop", "", oldestPin)
+		east.onlyTag(t, "staging", "", oldestPin)
 	})
 	at("released", func() {
 		east.onlyTag(t, "staging", "", "1")
-		east.onlyTag(t, "shop", "", latestRelease)
+		east.onlyTag(t, "shop", "", oldestPin)
 		t.Run("new_sidecar_reads_Secret", func(t *testing.T) {
 			east.originateWithSecret(t)
 			east.probeGets(t, "http://secure.test/livez", "200")
 		})
 		east.kubectl(t, "-n", "staging", "delete", "pod", "probe", "--now")
 	})
-	at("pinned-again", func() { east.onlyTag(t, "staging", "", latestRelease) })
+	at("pinned-again", func() { east.onlyTag(t, "staging", "", oldestPin) })
 	at("rotated", func() {
 		noneFailed(t, loads)
 		t.Run("pinned_sidecar_fails_closed", func(t *testing.T) {
@@ -110,7 +113,7 @@ func TestStagedUpgrade(t *testing.T) {
 // installStaged creates what the page requires.
 func installStaged(t *testing.T, east, west *cluster) {
 	t.Helper()
-	old := buildRelease(t, latestRelease, east, west)
+	old := buildRelease(t, oldestPin, east, west)
 	for _, c := range clusters[:2] {
 		t.Cleanup(func() {
 			c.kubectl(t, "delete", "namespace", "staging", "shop", "--ignore-not-found")
@@ -118,7 +121,7 @@ func installStaged(t *testing.T, east, west *cluster) {
 		})
 		c.diagnoseOnFailure(t)
 	}
-	values := []string{"--timeout", "5m", "--set", "image.registry=isthmus.local,image.tag=" + latestRelease +
+	values := []string{"--timeout", "5m", "--set", "image.registry=isthmus.local,image.tag=" + oldestPin +
 		",edge.enabled=false,gateway.minReadySeconds=2,gatewayAPI.replicas=1,gatewayAPI.minReadySeconds=2"}
 	west.helm(t, slices.Concat([]string{"install", "isthmus", old.chart, "--create-namespace", "--set", "cni.enabled=true"}, values)...)
 	founding := []string{"install", "--cluster", "east", "--federation", "mesh.example.com", "--set", "crds.gatewayAPI=true"}

@@ -85,8 +85,10 @@ func installedVersion(ctx context.Context, platform client.Platform) (*semver.Ve
 		return nil, hint.Wrap(hint.Code(err, "not_installed"), "check --context, or run isthmus install")
 	}
 	// Without a Git tag, a build of a release is named by its commit, alone or after the release before it.
-	if strings.Contains(deployment.Metadata.Labels["app.kubernetes.io/version"], "bd364d8b") {
-		return semver.NewVersion("0.5.0")
+	for commit, release := range map[string]string{"bd364d8b": "0.5.0", "21c53458": "0.6.0"} {
+		if strings.Contains(deployment.Metadata.Labels["app.kubernetes.io/version"], commit) {
+			return semver.NewVersion(release)
+		}
 	}
 	label := describeDecoration.ReplaceAllString(deployment.Metadata.Labels["app.kubernetes.io/version"], "")
 	if tagged, err := semver.StrictNewVersion(label); err == nil {
@@ -95,6 +97,12 @@ func installedVersion(ctx context.Context, platform client.Platform) (*semver.Ve
 	// A build without a Git tag. 0.2.0 is the first release with a chart, and 0.3.0 added this label.
 	if deployment.Spec.Template.Metadata.Labels["isthmus.dev/serves-proxies"] == "" {
 		return semver.NewVersion("0.2.0")
+	}
+	// 0.6.0 added this ConfigMap.
+	const key = "app.kubernetes.io/version" // differs if a rollback has left an object behind
+	invitations, _ := readObject(ctx, platform, "v1", "ConfigMap", chart.Namespace, "isthmus-invitations")
+	if invitations.Metadata.Name != "" && invitations.Metadata.Labels[key] == deployment.Metadata.Labels[key] {
+		return semver.NewVersion("0.6.0")
 	}
 	// 0.5.0 added this permission. A role that cannot be read has no rules.
 	role, _ := readObject(ctx, platform, "rbac.authorization.k8s.io/v1", "ClusterRole", "", "isthmus-controlplane")
@@ -105,7 +113,6 @@ func installedVersion(ctx context.Context, platform client.Platform) (*semver.Ve
 	}
 	// 0.4.0 added this policy. If it is turned off or cannot be read, the user only gets more entries to review.
 	policy, err := readObject(ctx, platform, "admissionregistration.k8s.io/v1", "ValidatingAdmissionPolicy", "", "isthmus-controlplane")
-	const key = "app.kubernetes.io/version" // differs if a rollback has left the policy behind
 	if label == "733aa107" || err == nil && policy.Metadata.Name != "" && policy.Metadata.Labels[key] == deployment.Metadata.Labels[key] {
 		return semver.NewVersion("0.4.0")
 	}

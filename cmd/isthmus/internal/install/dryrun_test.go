@@ -100,12 +100,14 @@ func TestDryRunStartsAfterTheInstalledVersion(t *testing.T) {
 		"7f4d5442": "0.3.0", "12345678": "0.3.0", "dev": "0.3.0", "733aa107": "0.4.0", "abcd1234": "0.4.0",
 		"v0.10.0-4-g0123abcd-dirty": "0.10.0", "v0.4.0-rc.1": "0.4.0-rc.1",
 		"source": "0.5.0", "bd364d8b": "0.5.0", "v0.4.0-289-gbd364d8b": "0.5.0", "v0.4.0-288-g15e581d9": "0.4.0",
+		"git": "0.6.0", "21c53458": "0.6.0", "v0.5.0-187-g21c53458": "0.6.0",
 	} {
 		p := &platform{release: "mesh", objects: map[string]string{"Deployment/isthmus-controlplane": `
 metadata: {name: isthmus-controlplane, labels: {app.kubernetes.io/version: "` + label + `"}}
 spec: {template: {metadata: {labels: {isthmus.dev/serves-proxies: "true"}}}}`}}
 		p.objects["ValidatingAdmissionPolicy/isthmus-controlplane"] = `
 metadata: {name: isthmus-controlplane, labels: {app.kubernetes.io/version: abcd1234}}`
+		p.objects["ConfigMap/isthmus-invitations"] = `metadata: {name: isthmus-invitations, labels: {app.kubernetes.io/version: git}}`
 		if label == "source" {
 			p.objects["ClusterRole/isthmus-controlplane"] = `rules: [{resources: ["*/status"]}]`
 		}

@@ -101,9 +101,6 @@ func Expect(s scenario.State, f scenario.Flow) Expectation {
 	return m.routed()
 }
 
-// older reports whether the caller's cluster runs the previous release.
-func (m model) older() bool { return m.caller.cluster == m.Older }
-
 // routed follows a call from the caller's proxy to the pods.
 func (m model) routed() Expectation {
 	service := m.Service(m.flow.To)

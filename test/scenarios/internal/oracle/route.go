@@ -84,7 +84,7 @@ func (m model) exportedRoute(v scenario.Service, rules []scenario.Rule) (rule sc
 		return scenario.Rule{}, false, len(m.Faults)+len(m.Stale) == 0
 	}
 	changes := r.Reply != 0 || r.Rewrite || r.Tag || r.CORS || r.DelayMs > 0
-	restricted := !m.older() && !m.inside(scenario.Pod{Cluster: rule.Cluster}, v, m.flow.By) // an owner outside a boundary
+	restricted := !m.inside(scenario.Pod{Cluster: rule.Cluster}, v, m.flow.By) // an owner outside a boundary
 	simple := r.Mirror == "" && r.Port != traffic.TLSPort && (!restricted || !changes) && len(m.endpoints(v, m.flow.By, "")) > 0 &&
 		!slices.ContainsFunc(r.Backends, func(b scenario.Backend) bool { return b.Service != v.Name })
 	return rule, true, len(rules) == 1 && simple && !m.ControlFault() && slices.Equal(v.Clusters, []string{rule.Cluster})

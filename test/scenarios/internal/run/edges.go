@@ -46,9 +46,7 @@ func (r *runner) compareEdges() {
 	edges := map[string][]edge{}
 	await(openDelay+r.Deadline, func() string {
 		for _, c := range r.state.Members() {
-			if c != r.state.Older {
-				edges[c] = r.edges(c)
-			}
+			edges[c] = r.edges(c)
 		}
 		visits = slices.DeleteFunc(visits, func(v visit) bool { return r.shown(v, edges) })
 		if len(visits) > 0 {
