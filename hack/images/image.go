@@ -33,6 +33,7 @@ type Image struct {
 	Env        []string // NAME=value
 	User       string   // "" for root
 	WorkingDir string
+	Labels     map[string]string
 	Files      *Tree
 }
 
@@ -244,11 +245,12 @@ func (i Image) WriteFile(name string) error { return Index{i}.WriteFile(name) }
 
 // settings are the run-time part of an image's configuration (OCI image specification, config.md).
 type settings struct {
-	Entrypoint []string `json:"Entrypoint,omitempty"`
-	Cmd        []string `json:"Cmd,omitempty"`
-	Env        []string `json:"Env,omitempty"`
-	User       string   `json:"User,omitempty"`
-	WorkingDir string   `json:"WorkingDir,omitempty"`
+	Entrypoint []string          `json:"Entrypoint,omitempty"`
+	Cmd        []string          `json:"Cmd,omitempty"`
+	Env        []string          `json:"Env,omitempty"`
+	User       string            `json:"User,omitempty"`
+	WorkingDir string            `json:"WorkingDir,omitempty"`
+	Labels     map[string]string `json:"Labels,omitempty"`
 }
 
 func header(name string, size int64) *tar.Header {

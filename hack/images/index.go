@@ -38,7 +38,7 @@ func (i Image) manifest() (manifested, error) {
 	m.layer = descriptor{MediaType: typeLayer, Digest: "sha256:" + hex.EncodeToString(sum.Sum(nil)), Size: int64(size)}
 	m.configJSON = encode(map[string]any{
 		"created": epoch, "architecture": arch, "os": "linux",
-		"config": settings{Entrypoint: i.Entrypoint, Cmd: i.Cmd, Env: i.Env, User: i.User, WorkingDir: i.WorkingDir},
+		"config": settings{Entrypoint: i.Entrypoint, Cmd: i.Cmd, Env: i.Env, User: i.User, WorkingDir: i.WorkingDir, Labels: i.Labels},
 		"rootfs": map[string]any{"type": "layers", "diff_ids": []string{m.layer.Digest}},
 	})
 	m.config = describe(typeConfig, m.configJSON)
