@@ -13,7 +13,7 @@ printf '#!/bin/sh\nexec "%s/isthmus-controlplane" "$@" --hub-ports 15500-15501\n
 chmod +x "$work/isthmus-controlplane"
 "$work/isthmus" demo up --detach --no-app --clusters 3
 
-isthmus --cluster north cluster set-gateway --via east,west
+until isthmus --cluster north cluster set-gateway --via east,west; do sleep 1; done # the members may still be connecting
 isthmus --cluster east cluster token create south --namespaces shop --via east --ttl 1h >/dev/null
 isthmus --cluster north apply -f "$(dirname "$0")/testdata/objects.yaml"
 for cluster in east west north; do
