@@ -28,6 +28,8 @@ var clientTLSFields = []field{
 		"A proxy that lacks the file cannot reach the host. Cannot be combined with `credentialName`. See [Use certificate files](../tasks/gateways.md#use-certificate-files).", test: "config TestCertificateFiles"},
 	{path: "tls.clientCertificate", producer: leave, note: "For MUTUAL: a PEM file with the client's certificate chain, in the same directories as `caCertificates`. Requires `privateKey`.", test: "config TestCertificateFiles"},
 	{path: "tls.privateKey", producer: leave, note: "For MUTUAL: a PEM file with the unencrypted key of `clientCertificate`, in the same directories. RSA with at least 2048 bits, or ECDSA on P-256, P-384 or P-521.", test: "config TestCertificateFiles"},
+	{path: "tls.caCertCredentialName", refused: "proxies read the CAs and the client certificate from one credential",
+		instead: "put the CAs under ca.crt in the Secret of credentialName, or in one with the suffix -cacert"},
 	{path: "tls.caCrl", refused: "proxies do not check certificate revocation lists", instead: "have the server's CA issue short-lived certificates"},
 }
 

@@ -29,6 +29,7 @@ var requestAuthenticationFields = fieldTable(targetFields, []field{
 	{path: "spec.jwtRules.outputPayloadToHeader", note: "Clients cannot forge the value that the application receives. At a gateway, a client's own value can still select a route, as in Istio.", test: "translate TestTokens"},
 	{path: "spec.jwtRules.outputClaimToHeaders.header", note: "Clients cannot forge the value that the application receives. At a gateway, a client's own value can still select a route, as in Istio.", test: "translate TestTokens"},
 	{path: "spec.jwtRules.outputClaimToHeaders.claim", note: "Dots select nested claims.", test: "translate TestTokens"},
+	{path: "spec.jwtRules.presence", values: []string{"OPTIONAL"}, standard: "OPTIONAL", note: "To require a JWT, use `requestPrincipals` in an AuthorizationPolicy.", test: "config TestRequiredTokenFailsClosed"},
 	{path: "spec.jwtRules.spaceDelimitedClaims", standard: "scope, permission", note: "The claims that you list are used in addition to `scope` and `permission`.", test: "translate TestTokens"},
 })
 

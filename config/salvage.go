@@ -123,6 +123,9 @@ func (s *salvage) peerAuthentication() *rule.Object {
 func (s *salvage) requestAuthentication() (out *rule.Object, effect string) {
 	only := func(r any) map[string]any { return map[string]any{"jwtRules": []any{r}} }
 	written, _ := lookup(s.spec, "jwtRules").([]any)
+	if slices.ContainsFunc(written, func(r any) bool { return lookup(r, "presence") != nil && lookup(r, "presence") != "OPTIONAL" }) {
+		written = nil // without that field, the rule would admit requests that have no JWT
+	}
 	var rules []any
 	for _, r := range written[:min(len(written), maxIssuers)] {
 		if s.compile(only(r)) == nil {

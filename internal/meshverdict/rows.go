@@ -91,6 +91,7 @@ var rows = slices.Concat(
 	unsupported("", "connectTimeout defaultTrafficPolicy", "set trafficPolicy in a DestinationRule"),
 	unsupported("", "h2UpgradePolicy", "set h2UpgradePolicy in a DestinationRule", "DO_NOT_UPGRADE"),
 	unsupported("", "defaultHttpRetryPolicy", "set retries in a VirtualService"),
+	unsupported("", "defaultInboundHttpRetryPolicy", "remove it; the retries of a server's sidecar are not configurable"),
 	unsupported("", "zoneAwareLbSetting", "set localityLbSetting"),
 	unsupported("", "dnsRefreshRate", "remove it; the interval of DNS queries is not configurable"),
 	unsupported("", "proxyHttpPort", "let applications connect to services directly", "0"),

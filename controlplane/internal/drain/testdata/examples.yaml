@@ -324,6 +324,7 @@
       fromParams: [token]
       fromCookies: [token]
       forwardOriginalToken: true
+      presence: OPTIONAL
       outputPayloadToHeader: x-payload
       outputClaimToHeaders: [{header: x-user, claim: sub}]
       spaceDelimitedClaims: [roles]
