@@ -849,7 +849,9 @@ type HealthReport struct {
 	// importers must reconnect. The list does not change until HealthAck.moved_batch confirms it.
 	MovedSlots []string `protobuf:"bytes,11,rep,name=moved_slots,json=movedSlots,proto3" json:"moved_slots,omitempty"`
 	// Identifies moved_slots. It increases with each list.
-	MovedBatch    uint64 `protobuf:"varint,12,opt,name=moved_batch,json=movedBatch,proto3" json:"moved_batch,omitempty"`
+	MovedBatch uint64 `protobuf:"varint,12,opt,name=moved_batch,json=movedBatch,proto3" json:"moved_batch,omitempty"`
+	// Why the agent cannot use sock_diag(7). Empty if it can.
+	SockDiagError string `protobuf:"bytes,13,opt,name=sock_diag_error,json=sockDiagError,proto3" json:"sock_diag_error,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -966,6 +968,13 @@ func (x *HealthReport) GetMovedBatch() uint64 {
 		return x.MovedBatch
 	}
 	return 0
+}
+
+func (x *HealthReport) GetSockDiagError() string {
+	if x != nil {
+		return x.SockDiagError
+	}
+	return ""
 }
 
 type TunnelReport struct {
@@ -1573,7 +1582,7 @@ const file_api_workload_workload_proto_rawDesc = "" +
 	"\x04port\x18\x03 \x01(\rR\x04port\"C\n" +
 	"\x06Bundle\x12\x14\n" +
 	"\x05roots\x18\x01 \x03(\fR\x05roots\x12#\n" +
-	"\rtrust_domains\x18\x02 \x03(\tR\ftrustDomains\"\xdb\x03\n" +
+	"\rtrust_domains\x18\x02 \x03(\tR\ftrustDomains\"\x83\x04\n" +
 	"\fHealthReport\x12\x14\n" +
 	"\x05ready\x18\x01 \x01(\bR\x05ready\x12\x18\n" +
 	"\amessage\x18\x02 \x01(\tR\amessage\x125\n" +
@@ -1590,7 +1599,8 @@ const file_api_workload_workload_proto_rawDesc = "" +
 	"\vmoved_slots\x18\v \x03(\tR\n" +
 	"movedSlots\x12\x1f\n" +
 	"\vmoved_batch\x18\f \x01(\x04R\n" +
-	"movedBatch\"\xf9\x01\n" +
+	"movedBatch\x12&\n" +
+	"\x0fsock_diag_error\x18\r \x01(\tR\rsockDiagError\"\xf9\x01\n" +
 	"\fTunnelReport\x12K\n" +
 	"\bfailures\x18\x01 \x03(\v2/.isthmus.workload.v1.TunnelReport.FailuresEntryR\bfailures\x12\x18\n" +
 	"\aaddress\x18\x02 \x01(\tR\aaddress\x12\x1e\n" +

@@ -61,6 +61,8 @@ type Facts struct {
 	LoadFailure *LoadFailure
 	// IPv6 is set if the proxy can connect to gateways over IPv6. Agents up to release 0.4.0 never set it.
 	IPv6 bool
+	// SockDiagError is why the agent cannot use sock_diag(7). Agents up to release 0.6.0 never set it.
+	SockDiagError string
 }
 
 // LoadFailure is a DNS query or a connection that failed because a sidecar could not load its host.
@@ -88,6 +90,7 @@ func (s *Secrets) equal(o *Secrets) bool {
 
 func factsOf(r *workload.HealthReport) Facts {
 	facts := Facts{Behind: r.GetBehind(), Ports: portsOf(r), Secrets: secretsOf(r.GetSecrets()), IPv6: r.GetIpv6()}
+	facts.SockDiagError = foreign.Clip(r.GetSockDiagError(), maxNack)
 	if f := r.GetLoadFailure(); f != nil {
 		facts.LoadFailure = &LoadFailure{foreign.Clip(f.GetTarget(), mesh.MaxObjectName), foreign.Clip(f.GetReason(), maxNack), time.Unix(f.GetTimeUnix(), 0)}
 	}

@@ -21,6 +21,7 @@ import (
 	"isthmus.dev/isthmus/mesh"
 	"isthmus.dev/isthmus/proxy/internal/beat"
 	"isthmus.dev/isthmus/proxy/internal/envoy"
+	"isthmus.dev/isthmus/proxy/internal/tcptable"
 	"isthmus.dev/isthmus/xds"
 )
 
@@ -79,6 +80,7 @@ type Config struct {
 type Monitor struct {
 	cfg       Config
 	prober    *prober
+	sockDiag  error // why the agent cannot use sock_diag
 	drainOnce sync.Once
 	draining  chan struct{}                         // closed by Drain
 	crashed   atomic.Bool                           // the drain follows a crash of the application
@@ -97,7 +99,7 @@ type Monitor struct {
 
 // New returns a Monitor that has not checked anything yet.
 func New(cfg Config) *Monitor {
-	return &Monitor{cfg: cfg, prober: newProber(cfg.Probe), draining: make(chan struct{})}
+	return &Monitor{cfg: cfg, prober: newProber(cfg.Probe), sockDiag: tcptable.Probe(), draining: make(chan struct{})}
 }
 
 // Run looks until ctx ends.
@@ -228,6 +230,9 @@ func (h *Monitor) secrets() *workload.Secrets {
 func (h *Monitor) compose(why error) *workload.HealthReport {
 	report := &workload.HealthReport{Behind: h.cfg.XDS.Behind(), Secrets: h.secrets(), Ipv6: h.cfg.IPv6 != nil && h.cfg.IPv6.Usable()}
 	report.MovedSlots, report.MovedBatch = h.cfg.XDS.MovedSlots()
+	if h.sockDiag != nil {
+		report.SockDiagError = h.sockDiag.Error()
+	}
 	if h.cfg.Loads != nil {
 		report.LoadFailure = h.cfg.Loads.LastFailure()
 	}
