@@ -3,6 +3,7 @@ package chart
 import (
 	"cmp"
 	"errors"
+	"fmt"
 	"regexp"
 	"slices"
 	"strings"
@@ -20,6 +21,10 @@ func parseValues(text []byte) (map[string]any, error) {
 	var values map[string]any
 	if err := yaml.Unmarshal(text, &values); err != nil {
 		return nil, explainValues(text, err)
+	}
+	if path, found := tooDeep(values, maxDepth); found {
+		err := fmt.Errorf("the value %.60s… is nested more than %d levels deep", strings.TrimPrefix(path, "."), maxDepth)
+		return nil, hint.Wrap(err, "check its indentation and brackets; docs/reference/helm-values.md lists the keys and their types")
 	}
 	image, _ := values["image"].(map[string]any)
 	if _, numeric := image["tag"].(float64); numeric {
@@ -39,6 +44,29 @@ func parseValues(text []byte) (map[string]any, error) {
 		}
 	}
 	return values, nil
+}
+
+// maxDepth limits the nesting of values, because the size of indented YAML grows with its square. A pod affinity needs 11 levels.
+const maxDepth = 32
+
+// tooDeep returns the path of a value that lies more than limit levels below value.
+func tooDeep(value any, limit int) (path string, found bool) {
+	if limit < 0 {
+		return "", true
+	}
+	object, _ := value.(map[string]any)
+	for key, below := range object {
+		if path, found := tooDeep(below, limit-1); found {
+			return "." + key + path, true
+		}
+	}
+	list, _ := value.([]any)
+	for i, below := range list {
+		if path, found := tooDeep(below, limit-1); found {
+			return fmt.Sprintf("[%d]%s", i, path), true
+		}
+	}
+	return "", false
 }
 
 // proxyTags returns the value proxy.tags, or nil.

@@ -19,3 +19,14 @@ func TestValuesMistakesNameTheLineAndTheFix(t *testing.T) {
 		}
 	}
 }
+
+func TestDeeplyNestedValuesAreRejected(t *testing.T) {
+	for opening, closing := range map[string]string{"{a: ": "}", "[": "]"} {
+		for depth, rejected := range map[int]bool{maxDepth - 2: false, maxDepth - 1: true, 9000: true} {
+			_, err := parseValues([]byte("federation: {invite: " + strings.Repeat(opening, depth) + "1" + strings.Repeat(closing, depth) + "}"))
+			if rejected != (err != nil) || rejected && !strings.Contains(err.Error(), "federation.invite") {
+				t.Errorf("%d times %q: got %v, want rejected: %v", depth, opening, err, rejected)
+			}
+		}
+	}
+}
