@@ -5,6 +5,5 @@ type: application
 version: 0.1.0
 appVersion: dev
 kubeVersion: ">=1.31.0-0"
-home: https://isthmus.dev
 dependencies:
 - {name: crds, version: 0.1.0}

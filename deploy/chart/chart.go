@@ -23,6 +23,7 @@ import (
 
 	"isthmus.dev/isthmus/internal/exit"
 	"isthmus.dev/isthmus/internal/hint"
+	"isthmus.dev/isthmus/internal/installation"
 	"isthmus.dev/isthmus/internal/version"
 )
 
@@ -69,6 +70,7 @@ func Render(o Options) ([]byte, error) {
 	if o.Version != "" {
 		chart.Metadata.AppVersion = o.Version
 	}
+	chart.Metadata.Annotations = map[string]string{installation.RegistryAnnotation: version.Registry()}
 	capabilities := common.DefaultCapabilities.Copy()
 	if o.Kubernetes != "" {
 		version, err := common.ParseKubeVersion(o.Kubernetes)

@@ -32,9 +32,10 @@ podSecurityContext: {}
 
 # The images REGISTRY/controlplane:TAG and REGISTRY/proxy:TAG. Sidecars and gateways use the proxy image.
 image:
-  # The registry and repository prefix that you pushed the images to.
-  registry: isthmus.dev
-  # The image tag. Empty means the chart's appVersion, which `isthmus install` sets to its own version. Put a tag such as `"1.0"` in quotes.
+  # The registry and repository prefix of the images. Empty means that of the release, or else `isthmus.dev`, which is never pulled from.
+  # See docs/reference/releases.md#default-images.
+  registry: ""
+  # The image tag. Empty means the tag that the chart was published with, or else the version of the chart or the CLI. Put a tag such as `"1.0"` in quotes.
   tag: ""
   # The imagePullPolicy of all containers, including sidecars. Empty means the Kubernetes default.
   # @schema {enum: ["", Always, IfNotPresent, Never]}

@@ -28,3 +28,9 @@ func (p Pending) Stuck() bool { return p.Hint != "" }
 
 // Manager is the field manager of the objects that `isthmus install` applies.
 const Manager = "isthmus-install"
+
+// The annotations of a published chart, with the defaults of image.registry and image.tag. templates/zz_values.yaml reads them.
+const (
+	RegistryAnnotation = "imageRegistry"
+	TagAnnotation      = "imageTag"
+)

@@ -12,6 +12,8 @@ var (
 	version = "dev"
 	// commit is the full hash of the commit built from, with "-dirty" when the tree had changes.
 	commit = ""
+	// registry has the images of this version. Only make release sets it.
+	registry = ""
 )
 
 // Envoy is the version of Envoy this build is written for and tested with. Another one is refused: the xDS it accepts
@@ -45,3 +47,6 @@ func Get() Info {
 
 // String returns the release alone, for log lines and user agents.
 func String() string { return version }
+
+// Registry returns the registry of a release's images, or "" for any other build.
+func Registry() string { return registry }

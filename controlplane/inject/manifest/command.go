@@ -52,7 +52,7 @@ those Helm values, and the command contacts no cluster.`,
 			if err != nil {
 				return err
 			}
-			if len(values)+len(set) > 0 && strings.HasPrefix(sidecar.Image, "isthmus.dev/") {
+			if strings.HasPrefix(sidecar.Image, "isthmus.dev/") {
 				g.Printer.Progressf("warning: the image %s is not published; set image.registry", sidecar.Image)
 			}
 			decide := func(r inject.Request) (inject.Decision, error) {

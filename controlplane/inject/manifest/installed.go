@@ -29,7 +29,7 @@ func controlPlaneManifest(ctx context.Context, g *cli.Globals, values, set []str
 			reason = err.Error()
 		}
 	}
-	g.Printer.Progressf("warning: using the default sidecar image, which is not published: %s\n"+
+	g.Printer.Progressf("warning: using the default sidecar image and settings: %s\n"+
 		"  select the cluster with --context, or pass your Helm values with --values or --set", reason)
 	return chart.Rendered(nil, nil)
 }

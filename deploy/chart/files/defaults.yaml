@@ -164,7 +164,7 @@ gatewayAPI.namespaces: {"default":[],"type":"array"}
 gatewayAPI.replicas: {"default":2,"type":"integer"}
 gatewayAPI.resources: {"default":{},"type":"object"}
 image.pullPolicy: {"default":"","type":"string"}
-image.registry: {"default":"isthmus.dev","type":"string"}
+image.registry: {"default":"","type":"string"}
 image.tag: {"default":"","type":"string"}
 imagePullSecrets: {"default":[],"type":"array"}
 ingress.affinity: {"default":{},"type":"object"}

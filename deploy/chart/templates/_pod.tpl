@@ -78,9 +78,12 @@ securityContext: {{- mergeOverwrite (dict) .root.Values.podSecurityContext (.sec
 topologySpreadConstraints: {{- toYaml $values.topologySpreadConstraints | nindent 0 }}
 {{- end }}
 
-{{/* isthmus.containerSettings has a container's pull policy, resources and a security context for the Pod Security level restricted. */}}
+{{/*
+isthmus.containerSettings has a container's pull policy, resources and a security context for the Pod Security level restricted.
+otherImage marks a container whose image is not from image.registry.
+*/}}
 {{- define "isthmus.containerSettings" -}}
-{{- with .root.Values.image.pullPolicy -}}
+{{- with ternary (index .root.Values.image "_otherPullPolicy") .root.Values.image.pullPolicy (hasKey . "otherImage") -}}
 imagePullPolicy: {{ . }}
 {{ end -}}
 {{- with .values.resources -}}

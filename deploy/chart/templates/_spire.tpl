@@ -38,12 +38,11 @@ health_checks {
 
 {{/* isthmus.spireContainers are the init containers of a control plane pod. SPIRE starts before the control plane and stops after it. */}}
 {{- define "isthmus.spireContainers" -}}
-{{- $settings := include "isthmus.containerSettings" (dict "root" . "values" .Values.spire) -}}
 - name: spire-init
   image: {{ include "isthmus.image" (dict "root" . "name" "controlplane") }}
   args: [spire-init, /run/spire]
   terminationMessagePolicy: FallbackToLogsOnError
-  {{- $settings | nindent 2 }}
+  {{- include "isthmus.containerSettings" (dict "root" . "values" .Values.spire) | nindent 2 }}
   volumeMounts:
   - {name: spire, mountPath: /run/spire}
 - name: spire
@@ -60,7 +59,7 @@ health_checks {
     periodSeconds: 10
     timeoutSeconds: 5
   terminationMessagePolicy: FallbackToLogsOnError
-  {{- $settings | nindent 2 }}
+  {{- include "isthmus.containerSettings" (dict "root" . "values" .Values.spire "otherImage" true) | nindent 2 }}
   volumeMounts:
   - {name: spire, mountPath: /run/spire}
   - {name: spire-config, mountPath: /etc/spire/server, readOnly: true}

@@ -63,6 +63,25 @@ release's. Every value ends up with its declared type: Helm reads the number 202
 {{- end }}
 {{- $_ := set .Values "imagePullSecrets" $secrets }}
 
+{{- /*
+A published chart knows its images. isthmus.dev names images that were loaded onto the nodes, and an installation that runs those
+keeps that name. The project does not hold the domain, so nothing may be pulled from it.
+*/}}
+{{- $image := .Values.image }}
+{{- $published := index .Chart.Annotations "imageRegistry" }}
+{{- if and $published (not $image.registry) (ne $image.pullPolicy "Never") }}
+  {{- $_ := set $image "registry" $published }}
+  {{- range lookup "apps/v1" "Deployment" .Release.Namespace "isthmus-controlplane" | dig "spec" "template" "spec" "containers" list }}
+    {{- if hasPrefix "isthmus.dev/" .image }}{{ $_ := set $image "registry" "" }}{{ end }}
+  {{- end }}
+{{- end }}
+{{- $_ := set $image "registry" ($image.registry | default "isthmus.dev") }}
+{{- $_ := set $image "tag" ($image.tag | default (index .Chart.Annotations "imageTag")) }}
+{{- $_ := set $image "_otherPullPolicy" $image.pullPolicy }}
+{{- if regexMatch "(?i)^([^/]*[.])?isthmus[.]dev[.]?([:/]|$)" $image.registry }}
+  {{- $_ := set $image "pullPolicy" "Never" }}
+{{- end }}
+
 {{- /* isthmus.text converts a scalar to a string. Its argument is a list of the value's name and the value. */}}
 {{- define "isthmus.text" }}
   {{- $value := index . 1 }}

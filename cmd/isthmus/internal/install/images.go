@@ -13,12 +13,14 @@ import (
 	"isthmus.dev/isthmus/internal/cli"
 	"isthmus.dev/isthmus/internal/exit"
 	"isthmus.dev/isthmus/internal/hint"
+	"isthmus.dev/isthmus/internal/output"
+	"isthmus.dev/isthmus/internal/version"
 )
 
 const (
-	// placeholderRegistry is the chart's default. It serves no images.
+	// placeholderRegistry names images that were loaded onto the nodes. The chart never pulls from it.
 	placeholderRegistry = "isthmus.dev"
-	noRegistry          = "no image registry is set, and Isthmus publishes no images"
+	noRegistry          = "no image registry is set, and this build of the CLI knows none"
 	setRegistry         = "push the images with 'make push REGISTRY=R TAG=T'; then add --set image.registry=R,image.tag=T, " +
 		"or export ISTHMUS_REGISTRY=R ISTHMUS_TAG=T"
 	// glance limits a request that a command can do without.
@@ -41,30 +43,63 @@ func valuesFromEnv(g *cli.Globals) map[string]any {
 
 func hasRegistry(values map[string]any) bool { return jsontree.Text(values, "image", "registry") != "" }
 
-// requireRegistry fails if values name no registry, unless the cluster has images that were loaded under the default name.
-func requireRegistry(ctx context.Context, g *cli.Globals, open client.Opener, values map[string]any) error {
+// withRegistry returns the manifests for values, once it is settled where the images come from.
+func withRegistry(ctx context.Context, g *cli.Globals, open client.Opener, values map[string]any) ([]byte, error) {
+	if err := requireRegistry(ctx, g, open, values, version.Registry()); err != nil {
+		return nil, err
+	}
+	return manifestsOver(values, nil, nil)
+}
+
+// requireRegistry fails if neither values nor the release name a registry, unless the cluster has images that were loaded under
+// the default name. A release's registry does not replace those, so it then sets that name in values.
+func requireRegistry(ctx context.Context, g *cli.Globals, open client.Opener, values map[string]any, released string) error {
 	if hasRegistry(values) || jsontree.Text(values, "image", "pullPolicy") == "Never" {
 		return nil
 	}
 	ctx, cancel := context.WithTimeout(ctx, glance)
 	defer cancel()
-	var deployment map[string]any
+	var running string
 	platform, err := open(g.Kubernetes)
 	if err == nil {
-		deployment, err = platform.Object(ctx, "apps/v1", "Deployment", chart.Namespace, "isthmus-controlplane")
+		running, err = runningRegistry(ctx, platform)
 	}
-	for _, container := range jsontree.List(deployment, "spec", "template", "spec", "containers") {
-		if strings.HasPrefix(jsontree.Text(container, "image"), placeholderRegistry+"/") {
-			return nil
-		}
-	}
-	if err != nil { // the error keeps its code, and the user learns of both problems at once
+	loaded := running == placeholderRegistry || err == nil && (running == "" || released == "") && preloaded(ctx, platform)
+	switch {
+	case loaded && released != "":
+		keepRegistry(g, values, placeholderRegistry)
+		return nil
+	case loaded, released != "":
+		return nil
+	case err != nil: // the error keeps its code, and the user learns of both problems at once
 		return hint.Wrap(fmt.Errorf("%s; also: %w", noRegistry, err), strings.TrimSuffix(setRegistry+"; also: "+hint.Of(err), "; also: "))
 	}
-	if preloaded(ctx, platform) {
-		return nil
-	}
 	return hint.Wrap(hint.Code(errors.New(noRegistry), exit.CodeUsage), setRegistry)
+}
+
+// runningRegistry returns the registry of the installed control plane's image, or "".
+func runningRegistry(ctx context.Context, platform client.Platform) (string, error) {
+	deployment, err := readObject(ctx, platform, "apps/v1", "Deployment", chart.Namespace, "isthmus-controlplane")
+	for _, container := range deployment.Spec.Template.Spec.Containers {
+		if registry, _, found := strings.Cut(container.Image, "/controlplane:"); found {
+			return registry, nil
+		}
+	}
+	return "", err
+}
+
+// upgradeRegistry keeps an upgrade from switching between loaded and pulled images only because this CLI has another default.
+func upgradeRegistry(ctx context.Context, g *cli.Globals, platform client.Platform, values map[string]any, released string) error {
+	running, err := runningRegistry(ctx, platform)
+	if !hasRegistry(values) && running != "" && (running == placeholderRegistry) != (released == "") {
+		keepRegistry(g, values, running)
+	}
+	return err
+}
+
+func keepRegistry(g *cli.Globals, values map[string]any, registry string) {
+	chart.Merge(values, map[string]any{"image": map[string]any{"registry": registry}})
+	g.Printer.Progressf("the cluster has images of %s, so that is the default of image.registry", output.Clean(registry))
 }
 
 // preloaded reports whether a node has the control plane's image under the default name. Nodes that cannot be read do not count.

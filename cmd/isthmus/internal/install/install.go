@@ -63,9 +63,9 @@ addresses (5 minutes unless --timeout is set). It reports why a pod is rejected 
 that happens. Running the command again applies only what changed, and deletes objects that the chart
 no longer renders. -o yaml prints the manifests and applies nothing.
 
-You must name the images: with the values image.registry and image.tag, or with the variables
-ISTHMUS_REGISTRY and ISTHMUS_TAG. --set profile=demo installs a one-cluster federation with an ingress
-gateway and the dashboard, and needs no load balancer.
+A released CLI installs its release's images. Otherwise, name the images with the values image.registry
+and image.tag, or with the variables ISTHMUS_REGISTRY and ISTHMUS_TAG. --set profile=demo installs a
+one-cluster federation with an ingress gateway and the dashboard, and needs no load balancer.
 
 With --cluster and --federation, or the Helm values federation.cluster and federation.name, it also
 creates a federation, as 'isthmus cluster init' does. With federation.joinTokenSecret, the command
@@ -119,14 +119,14 @@ func newInstall(g *cli.Globals, open client.Opener) *cobra.Command {
 				return err
 			}
 			if g.Printer.Format == output.YAML {
-				if !apis.only && !hasRegistry(apis.values) {
+				if !apis.only && !hasRegistry(apis.values) && version.Registry() == "" {
 					warn(&g.Printer, noRegistry, setRegistry)
 				}
 				_, err := g.Printer.Out.Write(slices.Concat(apis.documents(), apis.rest(documents)))
 				return err
 			}
 			if !apis.only {
-				if err := requireRegistry(c.Context(), g, open, apis.values); err != nil {
+				if documents, err = withRegistry(c.Context(), g, open, apis.values); err != nil {
 					return err
 				}
 			}

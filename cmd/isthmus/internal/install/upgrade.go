@@ -15,6 +15,7 @@ import (
 	"isthmus.dev/isthmus/internal/cli"
 	"isthmus.dev/isthmus/internal/hint"
 	"isthmus.dev/isthmus/internal/output"
+	"isthmus.dev/isthmus/internal/version"
 )
 
 // install and upgrade store the user's Helm values under this key of this ConfigMap.
@@ -142,6 +143,15 @@ func valuesToUpgrade(ctx context.Context, g *cli.Globals, open client.Opener) (m
 	if err := refuseHelmRelease(ctx, platform); err != nil {
 		return nil, err
 	}
+	values, err := installedValues(ctx, g, platform)
+	if err != nil {
+		return nil, err
+	}
+	return values, upgradeRegistry(ctx, g, platform, values, version.Registry())
+}
+
+// installedValues returns the stored values, or recovers them from the running objects.
+func installedValues(ctx context.Context, g *cli.Globals, platform client.Platform) (map[string]any, error) {
 	values, stored, err := storedValues(ctx, platform)
 	if err != nil {
 		return nil, err
