@@ -52,12 +52,20 @@ doctor: ## check this machine's tools and kernel features, and suggest fixes
 .PHONY: build
 build: binaries envoy ## build bin/ and fetch Envoy into .tools/
 
-.PHONY: binaries
-binaries:
+BINARIES_DIR := bin
+
+.PHONY: require-go
+require-go:
 	@command -v go >/dev/null || { echo 'build: error: Go is missing' >&2; echo 'build: hint: run make doctor' >&2; exit 1; }
-	@mkdir -p bin
-	go build -ldflags '$(LDFLAGS)' -o bin/ ./cmd/...
-	go build -ldflags '$(LDFLAGS)' -o bin/isthmus-shop ./demo/shop
+
+.PHONY: binaries
+binaries: require-go
+	go build -ldflags '$(LDFLAGS)' -o $(BINARIES_DIR)/ ./cmd/...
+	go build -ldflags '$(LDFLAGS)' -o $(BINARIES_DIR)/isthmus-shop ./demo/shop
+
+.PHONY: cli
+cli: require-go ## build only bin/isthmus, also on macOS
+	go build -ldflags '$(LDFLAGS)' -o bin/ ./cmd/isthmus
 
 .PHONY: envoy
 envoy:

@@ -6,7 +6,6 @@ version: ${PACKAGE_VERSION}
 version_schema: none
 section: net
 maintainer: The Isthmus authors
-homepage: https://isthmus.dev
 license: Apache-2.0
 description: |-
   Multi-cluster service mesh
@@ -52,3 +51,4 @@ contents:
   - {dst: /usr/share/doc/isthmus, type: dir, file_info: {mode: 0755}}
   - {src: docs/reference/package.md, dst: /usr/share/doc/isthmus/package.md, file_info: {mode: 0644}}
   - {src: LICENSE, dst: /usr/share/doc/isthmus/copyright, file_info: {mode: 0644}}
+  - {src: NOTICE, dst: /usr/share/doc/isthmus/NOTICE, file_info: {mode: 0644}}

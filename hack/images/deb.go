@@ -36,7 +36,7 @@ func (t *Tree) addPackages(dir, arch string, packages []string) error {
 		if err != nil {
 			return err
 		}
-		if err := t.addPackage(file); err != nil {
+		if err := t.addPackage(file, neededAtRunTime); err != nil {
 			return fmt.Errorf("unpack package %s: %w", name, err)
 		}
 	}
@@ -96,7 +96,7 @@ func foreignLists(dir, arch string) ([]string, error) {
 	// An unrelated source may lack the architecture, so only missing lists count as failure.
 	out, err := exec.Command("apt-get", slices.Concat(options, []string{"update", "-q"})...).CombinedOutput()
 	if lists, _ := filepath.Glob(filepath.Join(dir, "*_binary-"+arch+"_Packages*")); len(lists) == 0 {
-		return nil, errors.Join(fmt.Errorf("apt's sources have no packages for %s; build on Debian, or set ARCHES=%s: %s",
+		return nil, errors.Join(fmt.Errorf("apt's sources have no packages for %s; build on Debian or with Docker, or set ARCHES=%s: %s",
 			arch, runtime.GOARCH, bytes.TrimSpace(out)), err)
 	}
 	return options, nil
@@ -112,7 +112,16 @@ func downloaded(dir, name string) (string, error) {
 	return have[len(have)-1], nil
 }
 
-func (t *Tree) addPackage(file string) error {
+func neededAtRunTime(name string) bool {
+	for _, docs := range []string{"usr/share/doc", "usr/share/man", "usr/share/locale", "usr/share/lintian", "usr/share/info"} {
+		if name == docs || strings.HasPrefix(name, docs+"/") {
+			return false
+		}
+	}
+	return true
+}
+
+func (t *Tree) addPackage(file string, keep func(name string) bool) error {
 	command := exec.Command("dpkg-deb", "--fsys-tarfile", file)
 	var problems bytes.Buffer
 	command.Stderr = &problems
@@ -123,14 +132,7 @@ func (t *Tree) addPackage(file string) error {
 	if err := command.Start(); err != nil {
 		return err
 	}
-	err = t.AddTar(out, func(name string) bool {
-		for _, docs := range []string{"usr/share/doc", "usr/share/man", "usr/share/locale", "usr/share/lintian", "usr/share/info"} {
-			if name == docs || strings.HasPrefix(name, docs+"/") {
-				return false
-			}
-		}
-		return true
-	})
+	err = t.AddTar(out, keep)
 	if waited := command.Wait(); waited != nil && err == nil {
 		err = errors.Join(waited, errors.New(problems.String()))
 	}

@@ -28,15 +28,16 @@ func (b build) archDir() string {
 // Recipes are the images that this package knows how to make, by name.
 var recipes = map[string]func(build) (Image, error){
 	"pause": func(b build) (Image, error) { return program(b, "pause") },
-	"echo":  func(b build) (Image, error) { return program(b, "echo") },
 	// Not for people: the admission webhook and the probe of the checks in hack/kube.
 	"webhook": func(b build) (Image, error) { return program(b, "webhook") },
 	"probe":   func(b build) (Image, error) { return program(b, "probe") },
 	"tools":   tools,
 	"apps":    apps,
-	"proxy":   proxy,
-	// The product's own; with proxy, all that a cluster needs.
+	// The images that users run.
 	"controlplane": controlPlane,
+	"proxy":        proxy,
+	"echo":         echo,
+	"shop":         shop,
 }
 
 // Recipes lists the names that Make takes.
@@ -132,69 +133,6 @@ func shell(b build, packages []string) (Image, error) {
 		}
 	}
 	return Image{Cmd: []string{"/bin/sh"}, Env: searchPath, Files: files}, nil
-}
-
-// product builds the product with its Makefile, and returns the directory of its binaries.
-func product(b build) (string, error) {
-	root := filepath.Join(b.source, "..", "..")
-	target, bin := "binaries", filepath.Join(root, "bin")
-	if b.arch != runtime.GOARCH {
-		target, bin = "cross-"+b.arch, filepath.Join(root, ".cache", "cross", b.arch)
-	}
-	if out, err := exec.Command("make", "-C", root, target).CombinedOutput(); err != nil {
-		return "", fmt.Errorf("make %s: %w: %s", target, err, out)
-	}
-	return bin, nil
-}
-
-// checkedEnvoy returns the path of the Envoy that archives and packages get too.
-func checkedEnvoy(b build) (string, error) {
-	root := filepath.Join(b.source, "..", "..")
-	if out, err := exec.Command(filepath.Join(root, "hack", "release", "envoy.py"), b.arch).CombinedOutput(); err != nil {
-		return "", fmt.Errorf("select Envoy for %s: %w: %s", b.arch, err, out)
-	}
-	return filepath.Join(root, ".cache", "cross", b.arch, "envoy"), nil
-}
-
-// controlPlane has the control plane, and the CLI for the shared dashboard. Both are static programs.
-func controlPlane(b build) (Image, error) {
-	bin, err := product(b)
-	if err != nil {
-		return Image{}, err
-	}
-	image, err := Program(filepath.Join(bin, "isthmus-controlplane"))
-	if err != nil {
-		return Image{}, err
-	}
-	if err := image.Files.AddFile("/isthmus", filepath.Join(bin, "isthmus"), 0o755); err != nil {
-		return Image{}, err
-	}
-	return image, image.Files.AddCABundle(filepath.Join(b.work, "packages"))
-}
-
-// proxy is the product's agent with its Envoy.
-func proxy(b build) (Image, error) {
-	envoy, err := checkedEnvoy(b)
-	if err != nil {
-		return Image{}, err
-	}
-	bin, err := product(b)
-	if err != nil {
-		return Image{}, err
-	}
-	files, err := system(b, "libc6") // all that Envoy loads
-	if err != nil {
-		return Image{}, err
-	}
-	if err := files.AddCABundle(filepath.Join(b.work, "packages")); err != nil {
-		return Image{}, err
-	}
-	for name, program := range map[string]string{"usr/bin/isthmus-proxy": filepath.Join(bin, "isthmus-proxy"), "usr/bin/envoy": envoy} {
-		if err := files.AddFile(name, program, 0o755); err != nil {
-			return Image{}, err
-		}
-	}
-	return Image{Entrypoint: []string{"/usr/bin/isthmus-proxy"}, Env: append([]string{"ISTHMUS_ENVOY=/usr/bin/envoy"}, searchPath...), Files: files}, nil
 }
 
 // searchPath is the environment of an image with a system.

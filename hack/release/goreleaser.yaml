@@ -52,6 +52,7 @@ archives:
       - &license
         src: LICENSE
         info: {owner: root, group: root, mode: 0644, mtime: "{{ .Env.COMMIT_DATE }}"}
+      - &notice {<<: *license, src: NOTICE}
       - src: ".cache/cross/{{ .Arch }}/envoy"
         dst: libexec/isthmus/envoy
         info: {<<: *program, mtime: "{{ .Env.COMMIT_DATE }}"}
@@ -60,7 +61,7 @@ archives:
     name_template: *name
     builds_info: *program
     format_overrides: [{goos: windows, formats: [zip]}]
-    files: [*license]
+    files: [*license, *notice]
 
 sboms:
   - artifacts: archive

@@ -5,8 +5,9 @@ TARGETS := linux/amd64 linux/arm64 darwin/arm64 darwin/amd64 windows/amd64
 HOST_ARCH = $(shell go env GOHOSTARCH)
 
 .PHONY: release
-release: ## write archives, packages, the Helm chart, SBOMs and checksums to dist/ (TARGETS)
-	@VERSION='$(VERSION)' ISTHMUS_LDFLAGS='$(LDFLAGS)' TARGETS='$(TARGETS)' hack/release/release.sh
+release: ## write archives, packages, the Helm chart, SBOMs and checksums to dist/ (TARGETS, REGISTRY)
+	@VERSION='$(VERSION)' REGISTRY='$(REGISTRY)' TARGETS='$(TARGETS)' \
+		ISTHMUS_LDFLAGS='$(LDFLAGS) -X isthmus.dev/isthmus/internal/version.registry=$(REGISTRY)' hack/release/release.sh
 
 # The modules whose code is shipped, or builds and pushes the images. The others hold tools and test programs.
 VULN_MODULES := . hack/images hack/images/push
@@ -16,7 +17,7 @@ vuln: ## scan the Go code for known vulnerabilities with govulncheck (VULNDB, VU
 	@VULNDB='$(VULNDB)' hack/vuln.sh $(VULN_MODULES)
 
 .PHONY: test-release
-test-release: ## install from a clone and from an archive; check that releases are reproducible
+test-release: ## install from a clone and from an archive; check that releases are reproducible; build the Dockerfile (root)
 	go test -C hack/images/push ./...
 	go test ./test/release -count=1 -v -timeout 2h
 
@@ -39,23 +40,40 @@ IMAGES := controlplane proxy echo
 ARCHES = $(HOST_ARCH)
 push: ARCHES := amd64 arm64
 
-.PHONY: images
-images: ## write image archives to .cache/images: make images REGISTRY=... TAG=... (ARCHES)
+.PHONY: image-names
+image-names:
 	@test -n "$(REGISTRY)" && test -n "$(TAG)" || { echo 'images: error: REGISTRY and TAG are required' >&2; \
 		echo 'images: hint: add REGISTRY=registry.example.com/isthmus TAG=1' >&2; exit 2; }
-	@hack/release/envoy.py $(ARCHES)
-	@mkdir -p .cache/images
-	@for name in $(IMAGES); do \
-		echo "images: building $$name for $(ARCHES)" >&2; \
-		go run -C hack/images ./cmd/images make $$name --name "$(REGISTRY)/$$name:$(TAG)" $(ARCHES:%=--arch %) \
-			-o "$(CURDIR)/.cache/images/$$name.tar" --work "$(CURDIR)/.cache/images" || exit 1; \
-	done
+
+.PHONY: images
+images: image-names ## write image archives to .cache/images: make images REGISTRY=... TAG=... (ARCHES)
+	@IMAGES='$(IMAGES)' ARCHES='$(ARCHES)' VERSION='$(VERSION)' COMMIT='$(COMMIT)' hack/release/images.sh
 	@ls $(IMAGES:%=.cache/images/%.tar)
 
+# The build takes minutes, so a wrong name or password is reported before it.
+.PHONY: push-access
+push-access: image-names
+	@go run -C hack/images/push . --check $(IMAGES:%="$(REGISTRY)/%:$(TAG)")
+
 .PHONY: push
-push: images ## push the images for amd64 and arm64, without Docker: make push REGISTRY=... TAG=... (ARCHES)
+push: push-access images ## push the images for amd64 and arm64: make push REGISTRY=... TAG=... (ARCHES)
 	@go run -C hack/images/push . $(IMAGES:%="$(CURDIR)/.cache/images/%.tar")
 
-# The control plane and the proxy for another architecture, in .cache/cross/ARCH. hack/images calls this.
+.PHONY: push-chart
+push-chart: image-names ## push a Helm chart that installs those images: make push-chart REGISTRY=... TAG=...
+	@helm=$$(command -v helm || hack/helm.sh) && \
+		chart=$$(SOURCE_DATE_EPOCH=$$(git log -1 --format=%ct || date +%s) go run ./hack/release/chart \
+			--registry "$(REGISTRY)" --tag "$(TAG)" . '$(VERSION)' .cache/chart) && \
+		"$$helm" push "$$chart" "oci://$(REGISTRY)/charts"
+
+# The binaries for another architecture, in .cache/cross/ARCH. hack/images calls this.
 cross-%:
-	GOOS=linux GOARCH=$* go build -ldflags '$(LDFLAGS)' -o .cache/cross/$*/ ./cmd/isthmus-controlplane ./cmd/isthmus-proxy
+	@GOOS=linux GOARCH=$* $(MAKE) binaries BINARIES_DIR=.cache/cross/$*
+
+.PHONY: kind
+kind: ## try Isthmus in two kind clusters, with a sample shop (needs Docker, kind and kubectl)
+	@hack/kind/kind.sh up
+
+.PHONY: kind-down
+kind-down: ## remove what make kind created
+	@hack/kind/kind.sh down

@@ -1,5 +1,5 @@
 #!/bin/sh
-# Writes a release to dist/. make release calls it and sets VERSION, ISTHMUS_LDFLAGS, TARGETS and the Go flags.
+# Writes a release to dist/. make release calls it and sets VERSION, REGISTRY, ISTHMUS_LDFLAGS, TARGETS and the Go flags.
 set -eu
 cd "$(dirname "$0")/../.."
 
@@ -29,7 +29,7 @@ export SOURCE_DATE_EPOCH COMMIT_DATE SYFT
 
 work=.cache/release
 rm -rf "$work" dist
-go run ./hack/release/chart deploy/chart "$VERSION" "$work/chart"
+go run ./hack/release/chart --registry "$REGISTRY" . "$VERSION" "$work/chart"
 # A snapshot needs no tag and publishes nothing. Parallel builds would each compile the packages that they share.
 TZ=UTC "$goreleaser" release --config hack/release/goreleaser.yaml --snapshot --parallelism 1 --timeout 4h
 

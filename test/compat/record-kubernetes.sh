@@ -10,14 +10,9 @@ work=$(mktemp -d)
 lab() { command=$1 && shift && "$root/bin/kubelab" "$command" --name record "$@"; }
 trap 'lab down; rm -rf "$work"' EXIT
 
-# hack/images packs the binaries of the checkout that it is in.
-mkdir -p "$work/checkout/hack"
-cp -r "$root/hack/images" "$root/hack/release" "$root/hack/envoy-requirements.txt" "$work/checkout/hack/"
-cp -r "$bin" "$work/checkout/bin"
-echo 'binaries:' >"$work/checkout/Makefile"
+"$root/hack/compat/images.sh" "$release" 1 "$work"
 lab up --clusters 2
 for image in controlplane proxy; do
-	ISTHMUS_ENVOY=$root/.tools/envoy go run -C "$work/checkout/hack/images" ./cmd/images make $image -o "$work/$image.tar" --work "$root/.cache/images"
 	lab load-image c1 "$work/$image.tar"
 	lab load-image c2 "$work/$image.tar"
 done

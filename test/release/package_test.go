@@ -28,6 +28,7 @@ const packaged = `-rw-r----- root/root /etc/isthmus/controlplane.conf
 -rw-r--r-- root/root /usr/lib/systemd/system/isthmus-sidecar@.service
 -rw-r--r-- root/root /usr/lib/sysusers.d/isthmus.conf
 -rwxr-xr-x root/root /usr/libexec/isthmus/envoy
+-rw-r--r-- root/root /usr/share/doc/isthmus/NOTICE
 -rw-r--r-- root/root /usr/share/doc/isthmus/copyright
 -rw-r--r-- root/root /usr/share/doc/isthmus/package.md`
 

@@ -2,6 +2,7 @@
 // It needs no Docker daemon. Credentials come from Docker's configuration file and its credential helpers.
 //
 //	push ARCHIVE...
+//	push --check NAME:TAG...    # only verifies that the registry would accept these
 //
 // It is a module of its own, so that the modules that only write images do not depend on a registry client.
 package main
@@ -13,6 +14,7 @@ import (
 	"net/http"
 	"os"
 	"os/signal"
+	"time"
 
 	"github.com/google/go-containerregistry/pkg/authn"
 	"github.com/google/go-containerregistry/pkg/name"
@@ -29,7 +31,7 @@ func main() {
 	}
 	fmt.Fprintf(os.Stderr, "push: error: %v\n", err)
 	if denied(err) {
-		fmt.Fprintln(os.Stderr, "push: hint: store credentials for the registry in ~/.docker/config.json, for example with docker login or crane auth login")
+		fmt.Fprintln(os.Stderr, "push: hint: the registry refused your credentials; store valid ones in ~/.docker/config.json, with docker login or crane auth login")
 	}
 	os.Exit(1)
 }
@@ -38,12 +40,41 @@ func run(ctx context.Context, archives []string) error {
 	if len(archives) == 0 {
 		return errors.New("usage: push ARCHIVE [ARCHIVE ...]")
 	}
+	if archives[0] == "--check" {
+		return checkAccess(ctx, archives[1:])
+	}
 	for _, archive := range archives {
 		pushed, err := push(ctx, archive)
 		if err != nil {
 			return fmt.Errorf("%s: %w", archive, err)
 		}
 		fmt.Println(pushed)
+	}
+	return nil
+}
+
+// accessTimeout limits checkAccess, for a registry that does not respond.
+const accessTimeout = 30 * time.Second
+
+// checkAccess starts and cancels an upload to each repository.
+func checkAccess(ctx context.Context, references []string) error {
+	ctx, cancel := context.WithTimeoutCause(ctx, accessTimeout, errors.New("the registry does not respond"))
+	defer cancel()
+	for _, reference := range references {
+		tag, err := parseTag(reference)
+		if err != nil {
+			return err
+		}
+		result := make(chan error, 1) // the library takes no context here
+		go func() { result <- remote.CheckPushPermission(tag, authn.DefaultKeychain, remote.DefaultTransport) }()
+		select {
+		case err = <-result:
+		case <-ctx.Done():
+			err = context.Cause(ctx)
+		}
+		if err != nil {
+			return fmt.Errorf("cannot push to %s: %w", tag.Repository, err)
+		}
 	}
 	return nil
 }

@@ -25,18 +25,12 @@ type release struct{ cli, chart string }
 func buildRelease(t *testing.T, released string, into ...*cluster) release {
 	t.Helper()
 	bin, work := output(t, exec.Command(inRepository(t, "hack/compat/build.sh"), released)), t.TempDir()
-	// hack/images packs the binaries of the checkout that it is in.
-	unpack := exec.Command("sh", "-ec", `git -C "$1" archive "$2" deploy/chart | tar -x; mkdir hack
-		cp -r "$1/hack/images" "$1/hack/release" "$1/hack/envoy-requirements.txt" hack/; cp -r "$3" bin; echo binaries: >Makefile`,
-		"unpack", inRepository(t, "."), released, bin)
+	unpack := exec.Command("sh", "-ec", `git -C "$1" archive "$2" deploy/chart | tar -x; "$1/hack/compat/images.sh" "$2" "$2" "$PWD"`,
+		"unpack", inRepository(t, "."), released)
 	unpack.Dir = work
 	output(t, unpack)
 	for _, name := range []string{"controlplane", "proxy"} {
 		file := filepath.Join(work, name+".tar")
-		pack := exec.Command("go", "run", "-C", filepath.Join(work, "hack", "images"), "./cmd/images", "make", name,
-			"--name", "isthmus.local/"+name+":"+released, "-o", file, "--work", inRepository(t, ".cache/images"))
-		pack.Env = append(os.Environ(), "ISTHMUS_ENVOY="+inRepository(t, ".tools/envoy"))
-		output(t, pack)
 		for _, c := range into {
 			if _, err := kubelab("load-image", "--name", c.lab, c.Name, file); err != nil {
 				t.Fatal(err)

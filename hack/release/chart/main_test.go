@@ -3,6 +3,7 @@ package main
 import (
 	"bytes"
 	"os"
+	"os/exec"
 	"strings"
 	"testing"
 	"time"
@@ -10,7 +11,7 @@ import (
 	"helm.sh/helm/v4/pkg/chart/v2/loader"
 )
 
-const source = "../../../deploy/chart"
+const source = "../../.."
 
 func TestPackagedChartCarriesTheVersion(t *testing.T) {
 	for described, want := range map[string]string{
@@ -19,7 +20,7 @@ func TestPackagedChartCarriesTheVersion(t *testing.T) {
 		"01234567":           "0.0.0-g01234567",
 		"0a1b2c3d-dirty":     "0.0.0-g0a1b2c3d-dirty",
 	} {
-		file, err := pack(source, described, t.TempDir(), time.Unix(1e9, 0))
+		file, err := pack(source, release{version: described}, t.TempDir(), time.Unix(1e9, 0))
 		if err != nil {
 			t.Fatalf("version %s: %v", described, err)
 		}
@@ -46,12 +47,14 @@ func TestPackagedChartCarriesTheVersion(t *testing.T) {
 
 func TestPackagedChartIgnoresFileTimes(t *testing.T) {
 	copied := t.TempDir()
-	if err := os.CopyFS(copied, os.DirFS(source)); err != nil {
-		t.Fatal(err)
+	cp := exec.Command("cp", "-r", "--parents", "deploy/chart", "LICENSE", "NOTICE", copied)
+	cp.Dir = source
+	if out, err := cp.CombinedOutput(); err != nil {
+		t.Fatalf("%v: %s", err, out)
 	}
 	var packages [2][]byte
 	for i, dir := range []string{source, copied} {
-		file, err := pack(dir, "v1.2.3", t.TempDir(), time.Unix(1e9, 0))
+		file, err := pack(dir, release{version: "v1.2.3"}, t.TempDir(), time.Unix(1e9, 0))
 		if err != nil {
 			t.Fatal(err)
 		}
