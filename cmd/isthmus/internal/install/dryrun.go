@@ -46,8 +46,8 @@ func previewUpgrade(ctx context.Context, g *cli.Globals, open client.Opener, fla
 	notes := append([]upgradenotes.Note{}, upgradenotes.Select(ctx, routeLister{platform, g}, all)...) // never null in JSON
 	preview := upgradePreview{From: installed.String(), Notes: notes, Omitted: len(all) - len(notes)}
 	var plan upgradePlan
-	release, err := platform.HelmRelease(ctx)
-	if err != nil || release != "" {
+	other, err := ownerOf(ctx, platform)
+	if err != nil || other.exists() {
 		preview.Proxies = installedStages(ctx, platform)
 	} else if plan, err = flags.plan(ctx, g, open); err == nil {
 		preview.Proxies = stagesOf(ctx, platform, renderedControlPlane(plan.documents))
@@ -58,8 +58,8 @@ func previewUpgrade(ctx context.Context, g *cli.Globals, open client.Opener, fla
 	if err != nil {
 		return err
 	}
-	if release != "" {
-		g.Printer.Progressf("the values of Helm release %s were not checked; use helm upgrade", output.Clean(release))
+	if other.exists() {
+		g.Printer.Progressf("the values were not checked: %s; upgrade with that tool", output.Clean(other.refusal().Error()))
 		return nil
 	}
 	if err := prepared(ctx, g, platform, plan.manifests()); err != nil {

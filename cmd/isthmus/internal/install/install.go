@@ -240,7 +240,8 @@ func install(ctx context.Context, g *cli.Globals, open client.Opener, apis defin
 	doc := installedDoc{Objects: []installedObject{}}
 	each := func(object, outcome string) { doc.Objects = append(doc.Objects, installedObject{object, outcome}) }
 	if !apis.only {
-		if err := refuseHelmRelease(ctx, platform); err != nil {
+		other, err := ownerOf(ctx, platform)
+		if err := cmp.Or(err, other.refusal()); err != nil {
 			return err
 		}
 	}

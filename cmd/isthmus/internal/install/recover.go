@@ -40,11 +40,12 @@ type liveObject struct {
 		Name                string
 		Labels, Annotations map[string]string
 		ManagedFields       []struct {
-			Manager  string
-			FieldsV1 struct {
+			Manager, Operation string
+			FieldsV1           struct {
 				Metadata struct {
 					Annotations map[string]any `json:"f:annotations"`
 				} `json:"f:metadata"`
+				Spec map[string]any `json:"f:spec"`
 			}
 		}
 	}

@@ -76,7 +76,7 @@ func uninstall(ctx context.Context, g *cli.Globals, open client.Opener, purge, y
 	}
 	ctx, cancel := context.WithTimeout(ctx, g.Timeout)
 	defer cancel()
-	release, err := platform.HelmRelease(ctx)
+	other, err := ownerOf(ctx, platform)
 	if err != nil {
 		return err
 	}
@@ -97,7 +97,10 @@ func uninstall(ctx context.Context, g *cli.Globals, open client.Opener, purge, y
 	if err != nil {
 		return err
 	}
-	if release != "" && !purge { // the release's record is in the namespace, which --purge deletes
+	if other.tool != "" {
+		warn(&g.Printer, other.tool+" applied this installation, and may apply it again", "remove Isthmus from that tool's source too")
+	}
+	if release := other.release; release != "" && !purge { // the release's record is in the namespace, which --purge deletes
 		warn(&g.Printer, "Helm still lists release "+release, "run helm uninstall "+release+" -n "+chart.Namespace)
 	}
 	return g.Printer.Print(output.View{Doc: doc, Names: doc.Deleted, Text: func(p *output.Printer) {

@@ -1,6 +1,7 @@
 package install
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -52,11 +53,11 @@ until every workload has rolled out. Objects that the chart no longer renders ar
 --set override only the values that they name. -o yaml prints the manifests and applies nothing.
 
 --dry-run lists the changelog entries since the installed version, with the objects to check, and
-omits those that the cluster's objects rule out. Unless Helm installed Isthmus, it also checks the
+omits those that the cluster's objects rule out. If the CLI installed Isthmus, it also checks the
 values and prerequisites. It sees only existing pods, not workloads that are scaled to zero.
 
 If an earlier CLI installed Isthmus without storing the values, the command recovers them from the
-running objects and lists them. If Helm installed Isthmus, use 'helm upgrade' instead.
+running objects and lists them. If Helm, Flux or Argo CD installed Isthmus, upgrade with that tool.
 
 If you set image.tag in an earlier install or upgrade, pass the new tag with --set image.tag=TAG.
 Pods keep their old sidecar until they restart. The command lists those pods, and the namespaces that
@@ -140,7 +141,11 @@ func valuesToUpgrade(ctx context.Context, g *cli.Globals, open client.Opener) (m
 	if err != nil {
 		return nil, err
 	}
-	if err := refuseHelmRelease(ctx, platform); err != nil {
+	other, err := ownerOf(ctx, platform)
+	if g.Printer.Format == output.YAML {
+		other.tool = "" // it may be applying this very output
+	}
+	if err := cmp.Or(err, other.refusal()); err != nil {
 		return nil, err
 	}
 	values, err := installedValues(ctx, g, platform)
@@ -199,16 +204,6 @@ func storedValues(ctx context.Context, platform client.Platform) (values map[str
 	values = map[string]any{}
 	chart.Merge(values, stored)
 	return values, found, nil
-}
-
-// refuseHelmRelease fails if Helm owns the installation. Its next upgrade would undo or conflict with whatever the CLI applies.
-func refuseHelmRelease(ctx context.Context, platform client.Platform) error {
-	release, err := platform.HelmRelease(ctx)
-	if err != nil || release == "" {
-		return err
-	}
-	err = hint.Code(fmt.Errorf("this installation belongs to Helm release %s", release), "managed_by_helm")
-	return hint.Wrapf(err, "run helm upgrade %s CHART -n %s, or change your GitOps source; 'isthmus cluster init' creates a federation", release, chart.Namespace)
 }
 
 // imageTag returns the value image.tag; empty if it is not set.
