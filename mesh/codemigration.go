@@ -92,6 +92,9 @@ func planCodes() []Code {
 			"A namespace or pod asks for a sidecar, but no running injector selects it, so it enforces no policy. " +
 				"Or a webhook of Istio's remains without istiod, and rejects the objects that it matches.",
 			"Run the steps that `isthmus migrate` prints."},
+		{"ISM0172", "Cluster uses IPv6", "",
+			"The cluster's primary IP family is IPv6. Sidecars carry only IPv4, so no namespace can move.",
+			"Keep Istio in this cluster, or use one with IPv4 as its primary family."},
 		{"ISM0180", "Istio spans clusters", "",
 			"A remote Secret or an east-west gateway shows that Istio serves names from other clusters, which a moved client would lose. " +
 				"The plan lacks one of those clusters, or one of them is not prepared yet.",

@@ -6,7 +6,6 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"net/netip"
 	"slices"
 	"strconv"
 	"strings"
@@ -21,6 +20,7 @@ import (
 	"isthmus.dev/isthmus/api/rpc/adminrpc"
 	"isthmus.dev/isthmus/internal/health"
 	"isthmus.dev/isthmus/internal/hint"
+	"isthmus.dev/isthmus/internal/installation"
 	"isthmus.dev/isthmus/internal/istiotrust"
 	"isthmus.dev/isthmus/mesh"
 )
@@ -188,8 +188,8 @@ func (c *Client) lookAddresses(ctx context.Context) (health.Check, error) {
 	if err := c.core().Get().Namespace("default").Resource("services").Name("kubernetes").Do(ctx).Into(&s); err != nil {
 		return health.Check{}, explain(err, c.connection.Host, "get Service default/kubernetes")
 	}
-	if a, err := netip.ParseAddr(s.Spec.ClusterIP); err == nil && !a.Is4() {
-		return health.Check{ID: "addresses", Status: health.Fail, Message: "the cluster's primary IP family is IPv6, but the mesh redirects only IPv4", Hint: "use an IPv4 cluster, or a dual-stack cluster with IPv4 as the primary family"}, nil
+	if err := installation.RequireIPv4(s.Spec.ClusterIP); err != nil {
+		return health.Check{ID: "addresses", Status: health.Fail, Message: err.Error(), Hint: hint.Of(err)}, nil
 	}
 	var nodes corev1.NodeList
 	if err := c.core().Get().Resource("nodes").Do(ctx).Into(&nodes); err != nil {

@@ -3,10 +3,12 @@ package manifest
 import (
 	"context"
 	"encoding/json"
+	"errors"
 	"time"
 
 	"isthmus.dev/isthmus/deploy/chart"
 	"isthmus.dev/isthmus/internal/cli"
+	"isthmus.dev/isthmus/internal/installation"
 )
 
 // lookupTimeout limits the wait for a cluster, which the command can do without.
@@ -21,6 +23,9 @@ func controlPlaneManifest(ctx context.Context, g *cli.Globals, values, set []str
 	reason := "no Kubernetes cluster is selected"
 	if g.InKubernetes() {
 		deployment, err := installedControlPlane(ctx, g)
+		if errors.Is(err, installation.ErrIPv6) {
+			return nil, err
+		}
 		if deployment != nil {
 			return json.Marshal(deployment)
 		}
@@ -45,5 +50,9 @@ func installedControlPlane(ctx context.Context, g *cli.Globals) (map[string]any,
 	if err != nil {
 		return nil, err
 	}
-	return cluster.Object(ctx, "apps/v1", "Deployment", chart.Namespace, "isthmus-controlplane")
+	deployment, err := cluster.Object(ctx, "apps/v1", "Deployment", chart.Namespace, "isthmus-controlplane")
+	if deployment == nil {
+		return nil, err
+	}
+	return deployment, installation.RequireIPv4Cluster(ctx, cluster.Object)
 }

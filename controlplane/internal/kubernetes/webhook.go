@@ -1,6 +1,7 @@
 package kubernetes
 
 import (
+	"cmp"
 	"context"
 	"crypto/tls"
 	"errors"
@@ -20,6 +21,7 @@ import (
 	"isthmus.dev/isthmus/federation/membership"
 	"isthmus.dev/isthmus/internal/backoff"
 	"isthmus.dev/isthmus/internal/guard"
+	"isthmus.dev/isthmus/internal/installation"
 	"isthmus.dev/isthmus/internal/levels"
 	"isthmus.dev/isthmus/mesh"
 	"isthmus.dev/isthmus/rule"
@@ -48,6 +50,10 @@ func (p *Platform) serveWebhook(ctx context.Context) error {
 	running.Go(func() { p.guards.Run(ctx) })
 	listing, cancel := context.WithTimeout(ctx, listWait)
 	defer cancel()
+	unsupported := cmp.Or(installation.RequireIPv4(p.config.Address.String()), installation.RequireIPv4Cluster(listing, p.client.Object))
+	if unsupported != nil {
+		log.Error("pods that would get a proxy are rejected", "err", unsupported)
+	}
 	if !namespaces.AwaitListed(listing) && ctx.Err() == nil {
 		log.Warn("namespaces, LimitRanges and ResourceQuotas are not listed yet, so injection may ignore them; check the control plane's ClusterRole")
 	}
@@ -69,6 +75,9 @@ func (p *Platform) serveWebhook(ctx context.Context) error {
 		Alone:       p.unlessDeclared(func(ctx context.Context) bool { return namespaces.Alone(ctx, membership.MemberFile) }),
 		TrustsIstio: func() bool { return p.guards.Settings().Istio != nil },
 		Guard: func(ctx context.Context, r inject.Request) error {
+			if unsupported != nil {
+				return unsupported
+			}
 			return p.guards.Admit(ctx, guard.Pod{
 				Namespace: r.Namespace.Name, NamespaceLabels: r.Namespace.Labels, Labels: r.Pod.Labels, Gateway: inject.WantsGateway(r.Pod),
 			})

@@ -40,6 +40,7 @@ const (
 	codeMonitor       = "ISM0149"
 	codeOtherMesh     = "ISM0170"
 	codeInjector      = "ISM0171"
+	codeIPFamily      = "ISM0172"
 
 	codeSpans  = "ISM0180"
 	codeLayout = "ISM0181"
