@@ -156,12 +156,17 @@ func (c *Controller) sync(ctx context.Context, d *document.Sealed, rows []*row) 
 	if err != nil {
 		return fmt.Errorf("list the Secrets of invitations: %w", err)
 	}
+	// A used token admits no cluster. Its Secret stays with its row, because External Secrets fails when its source is missing.
+	spent := map[mesh.ClusterName]bool{}
+	for _, r := range rows {
+		spent[r.Name] = names[r.Name] == used
+	}
 	var obsolete []*unstructured.Unstructured
 	for i := range secrets.Items {
 		name, own := strings.CutPrefix(secrets.Items[i].GetName(), secretPrefix)
 		if in := wanted[mesh.ClusterName(name)]; own && in != nil {
 			in.secret = &secrets.Items[i]
-		} else if own {
+		} else if own && !spent[mesh.ClusterName(name)] {
 			obsolete = append(obsolete, &secrets.Items[i])
 		}
 	}

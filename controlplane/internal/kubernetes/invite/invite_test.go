@@ -231,3 +231,23 @@ func TestBadRowsAreNamedAndOthersWork(t *testing.T) {
 		a.apply(`[{"name":"north"}]`, 1, "this cluster did not create it")
 	})
 }
+
+func TestUsedSecretStaysUntilItsRowIsRemoved(t *testing.T) {
+	withAuthority(t, func(a *authority) {
+		token := a.apply(west, 1)
+		a.admit("west")
+		time.Sleep(25 * time.Hour)
+		if a.apply(west, 0, "1 of 1 invited") != token {
+			t.Error("the Secret changed after the join")
+		}
+		_, _, err := a.Membership.Evict("west", "")
+		a.must(err)
+		a.lead()
+		if a.apply(west, 0, "never invited again") != token {
+			t.Error("the Secret changed after the eviction")
+		}
+		if a.apply("[]", 0) != "" {
+			t.Error("the Secret outlives its row")
+		}
+	})
+}
