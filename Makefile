@@ -307,6 +307,7 @@ compat-names:
 
 .PHONY: clean
 clean: ## remove what was built and fetched
+	@! ls .cache/kind/*.id >/dev/null 2>&1 || { echo 'clean: error: .cache/kind records running clusters; run make kind-down first' >&2; exit 1; }
 	rm -rf bin dist .tools .cache
 
 include hack/kube/kube.mk

@@ -44,3 +44,22 @@ jobs:
             .cache/releases
           key: ${{ matrix.name }}-${{ hashFiles('**/go.sum', 'hack/compat/releases') }}
       - run: make ${{ matrix.targets }}
+  # Outside a container, so that kind and the Dockerfile run on a real Docker.
+  kind:
+    timeout-minutes: 60
+    runs-on: ubuntu-24.04
+    steps:
+      - uses: actions/checkout@v6
+        with:
+          fetch-depth: 0
+          persist-credentials: false
+      - uses: actions/setup-go@v6
+        with:
+          go-version: stable
+      - run: go install sigs.k8s.io/kind@v0.33.0
+      - name: Run the page, which starts, repeats and removes the trial
+        shell: bash
+        run: |
+          script=$(go run ./internal/manual/script kubernetes docs/kind.md)
+          bash -c "run_pages() { :; }; $script" docs/kind.md
+          test -z "$(kind get clusters)"

@@ -11,7 +11,7 @@ jobs:
       REGISTRY: ${{ vars.REGISTRY }}
     runs-on: ubuntu-24.04
     container:
-      image: golang:1.26-bookworm
+      image: golang:1-bookworm # the newest Go
     steps:
       - uses: actions/checkout@v6
         with:
@@ -22,18 +22,20 @@ jobs:
         run: ': "${REGISTRY:?set this repository variable, as CONTRIBUTING.md describes}"'
       - run: .ci/install bzip2 gh jq xz-utils
       - uses: mamba-org/setup-micromamba@v2
-      - run: make release
-      - name: Push the images
+      # TestRegistry/release in hack/kube/checks runs the steps that have a name.
+      - name: Build the archives, packages and chart
+        run: make release REGISTRY="$REGISTRY"
+      - name: Push the images and the chart
         env:
           LOGIN: ${{ secrets.REGISTRY_USERNAME }}:${{ secrets.REGISTRY_PASSWORD }}
         run: |
           DOCKER_CONFIG=$(mktemp -d)
           export DOCKER_CONFIG
           jq -n --arg host "${REGISTRY%%/*}" '{auths: {($host): {auth: (env.LOGIN | @base64)}}}' >"$DOCKER_CONFIG/config.json"
-          make push REGISTRY="$REGISTRY" TAG="$GITHUB_REF_NAME"
+          make push push-chart REGISTRY="$REGISTRY" TAG="$GITHUB_REF_NAME"
       - name: Draft the release, with the archives, packages and chart
         env:
           GH_TOKEN: ${{ github.token }}
         run: |
           gh release create "$GITHUB_REF_NAME" dist/* --draft \
-            --notes "Install with the Helm value image.registry=$REGISTRY. Read CHANGELOG.md before you upgrade."
+            --notes "Install with the CLI, or with the chart oci://$REGISTRY/charts/isthmus. Read CHANGELOG.md before you upgrade."

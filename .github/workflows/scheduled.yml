@@ -34,7 +34,8 @@ jobs:
     timeout-minutes: 240
     runs-on: ubuntu-24.04
     container:
-      image: golang:1.26-bookworm
+      # Releases are built with the newest Go. The pinned analyzers read only that of go.mod.
+      image: golang:${{ (matrix.stage == 'lint-new' || matrix.stage == 'compat') && '1.26' || '1' }}-bookworm
       # The tests create namespaces, cgroups and overlay mounts, which cannot lie on the container's own overlay.
       options: --privileged --init --cgroupns=host --volume /tmp --volume /var/tmp --volume /var/lib/isthmus --volume /lib/modules:/lib/modules:ro
     steps:
@@ -43,7 +44,7 @@ jobs:
           fetch-depth: 0 # the version and the compatibility tests need the history
           persist-credentials: false
       - uses: ./.github/actions/setup
-      - run: .ci/install jq mmdebstrap rpm unzip xz-utils
+      - run: .ci/install buildah jq mmdebstrap rpm unzip xz-utils
       - if: matrix.stage == 'test-verifiers'
         run: .ci/install default-jdk-headless nodejs openssl
       - if: matrix.stage == 'fuzz'

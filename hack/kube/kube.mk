@@ -23,7 +23,7 @@ KUBE_CHECKS = $(IN_LAB) go test ./checks -vet=off -v -count=1 -timeout 90m
 
 # test-kube takes hours. Each of its parts starts its own lab, and is a stage that test-all can repeat.
 KUBE_STAGES := test-kube-lab test-kube-install test-kube-guides test-kube-mesh test-kube-gateways test-kube-faults test-kube-upgrade \
-	test-kube-fleet test-kube-database test-kube-restrictive conformance-mcs conformance-gateway-api conformance-istio
+	test-kube-registry test-kube-kind test-kube-fleet test-kube-database test-kube-restrictive conformance-mcs conformance-gateway-api conformance-istio
 # The names of each part's tests. test-kube-mesh runs those that are not listed.
 TESTS_lab := Webhooks|CustomResourceServerSideApply|ClusterSetName|OverlapAndLink|NodeKilled|APIServerStopped|SecondLabKilledAndReaped
 TESTS_lab := $(TESTS_lab)|ThreeClustersTwice|UpInterrupted|SmallDisk|Refuses|Services|ExecLogsPortForward|Probes|InitContainerRedirects
@@ -52,12 +52,19 @@ test-kube-gateways test-kube-upgrade:
 	$(KUBE_CHECKS) -run '^Test($(TESTS_$(@:test-kube-%=%)))$$' -clusters 2
 
 test-kube-mesh:
-	$(KUBE_CHECKS) -skip '^Test($(TESTS_listed)|FleetFromGit|StagedUpgrade|DatabaseAcrossClusters|Restrictive.*|.*Conformance|RealIstio.*|Soak)$$'
+	$(KUBE_CHECKS) -skip '^Test($(TESTS_listed)|Registry|KindTrial|FleetFromGit|StagedUpgrade|DatabaseAcrossClusters|Restrictive.*|.*Conformance|RealIstio.*|Soak)$$'
 
 # Each test has its own lab, because it leaves the chart's CRDs behind.
 test-kube-fleet:
 	$(KUBE_CHECKS) -short -run '^TestFleetFromGit$$' -nodes 1
 	$(KUBE_CHECKS) -short -run '^TestStagedUpgrade$$' -clusters 2 -nodes 1
+
+# These start from a clone of the last commit, and from nodes without images.
+test-kube-registry:
+	$(KUBE_CHECKS) -run '^TestRegistry$$' -load-images=false -clusters 2 -nodes 1
+
+test-kube-kind:
+	$(KUBE_CHECKS) -run '^TestKindTrial$$' -load-images=false -clusters 2 -nodes 1
 
 test-kube-database:
 	$(KUBE_CHECKS) -short -run '^TestDatabaseAcrossClusters$$' -clusters 2 -nodes 1

@@ -3,8 +3,8 @@
 // The first line of a tested page is "<!-- runs on: PLATFORM -->": demo, kubernetes or machines. Its script consists of
 // the fenced sh blocks, which readers see, and of the HTML comments that open with a line "<!-- test" and close with
 // a line "-->", which they do not. All run in order in one shell, which stops at the first command that fails.
-// preamble.bash defines and documents the functions that hidden blocks use: expect, expect_not, eventually, exits and
-// retry_until. A text block directly after an sh block is a sample of its output, and is compared with it.
+// preamble.bash defines and documents the functions that hidden blocks use: expect, expect_not, eventually, exits,
+// retry_until, run_block and serve_block. A text block directly after an sh block is a sample of its output, and is compared with it.
 package manual
 
 import (

@@ -43,6 +43,37 @@ exits() { manual_status=$1; }
 # output matches every pattern. It runs in a subshell.
 retry_until() { manual_retry=1 manual_patterns=("$@"); }
 
+# run_block 'PAGE: TEXT' [SED-SCRIPT]: runs the bash block of a page below $MANUAL_DOCS that contains TEXT, as if it were a
+# visible block here. The script replaces its placeholders.
+run_block() {
+  local commands
+  commands=$(manual_find "$@")
+  eval "manual_block() { $commands"$'\n}'
+  echo "--- $1"
+  manual_run "${BASH_LINENO[0]}"
+}
+
+# serve_block 'PAGE: TEXT' PATTERN [SED-SCRIPT]: the same for a block that never exits. It is stopped once it prints PATTERN.
+serve_block() {
+  local commands status=0
+  commands=$(manual_find "$1" "${3-}")
+  echo "--- $1"
+  output=$(mktemp -p "$manual_dir")
+  bash -e -o pipefail -c "$commands" >"$output" 2>&1 </dev/null &
+  eventually expect "$2" || status=1
+  kill -- -$! || status=1
+  wait $! || true
+  cat "$output"
+  return $status
+}
+
+manual_find() {
+  awk -v text="${1#*: }" '
+    /^ *```/ { if (inside && index(block, text)) { printf "%s", block; found++ }; inside = /```bash/; block = ""; next }
+    { block = block $0 "\n" }
+    END { if (found != 1) { print found + 0, "blocks contain", text >"/dev/stderr"; exit 1 } }' "$MANUAL_DOCS/${1%%: *}" | sed "${2-}"
+}
+
 manual_dir=$(mktemp -d)
 
 manual_begin() {

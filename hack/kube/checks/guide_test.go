@@ -34,7 +34,7 @@ func TestGuide(t *testing.T) {
 	}
 	for _, page := range pages {
 		if _, err := os.Stat(filepath.Join(command.Dir, "scripts", page)); page != "install.md" && page != helmPage && page != replacePage && page != natPage && page != istioPage &&
-			page != primariesPage && page != dashboardPage && page != gitOpsPage && page != stagedPage && page != databasePage && !errors.Is(err, fs.ErrNotExist) {
+			page != primariesPage && page != dashboardPage && page != gitOpsPage && page != stagedPage && page != databasePage && page != kindPage && !errors.Is(err, fs.ErrNotExist) {
 			t.Errorf("docs/%s did not run: name it in a run_pages line of the page that precedes it", page)
 		}
 	}
@@ -60,11 +60,14 @@ func pageCommand(t *testing.T, page, continuation string) (*exec.Cmd, []string) 
 	}
 	t.Cleanup(func() { log.Close() })
 	bin := writePageCommands(t, filepath.Join(root, "bin"), continuation)
+	if *preloaded { // TestRegistry runs the real one
+		writeProgram(t, bin, "make", "#!/bin/sh\n")
+	}
 	command := exec.CommandContext(t.Context(), "bash", "-c", string(script), "docs/"+page)
 	command.Dir, command.Stdout, command.Stderr = root, log, log
 	command.Env = append(os.Environ(), "PATH="+bin+":"+os.Getenv("PATH"), "SCRIPTS="+scripts,
 		"KUBECONFIG="+writeContexts(t, filepath.Join(root, "config")), "KUBECACHEDIR="+filepath.Join(root, "cache"),
-		"REGISTRY=isthmus.local", "TAG=1", "CURL_IMAGE=isthmus.local/tools:1")
+		"REGISTRY=isthmus.local", "TAG=1", "CURL_IMAGE=isthmus.local/tools:1", "MANUAL_DOCS="+inRepository(t, "docs"))
 	return command, pages
 }
 
@@ -138,6 +141,13 @@ func writePageCommands(t *testing.T, dir, continuation string) string {
 		t.Fatal(err)
 	}
 	return dir
+}
+
+func writeProgram(t *testing.T, dir, name, script string) {
+	t.Helper()
+	if err := os.WriteFile(filepath.Join(dir, name), []byte(script), 0o755); err != nil {
+		t.Fatal(err)
+	}
 }
 
 // writeContexts writes a kubeconfig in which the lab's first two clusters are east and west, and returns its path.

@@ -48,6 +48,7 @@ var (
 	clusterCount = flag.String("clusters", "3", "number of clusters in the shared lab")
 	nodeCount    = flag.String("nodes", "2", "number of nodes in each cluster of the shared lab")
 	restrictive  = flag.Bool("restrictive", false, "start the shared lab in restrictive mode, as TestRestrictive needs")
+	preloaded    = flag.Bool("load-images", true, "load the images onto the nodes of the shared lab")
 )
 
 // clusters are those of the shared lab.
@@ -108,8 +109,10 @@ func run(m *testing.M) (code int, err error) {
 	if clusters, err = connect(labName, s); err != nil {
 		return 1, err
 	}
-	if err := loadImages(labName, clusters); err != nil {
-		return 1, err
+	if *preloaded {
+		if err := loadImages(labName, clusters); err != nil {
+			return 1, err
+		}
 	}
 	return m.Run(), nil
 }
