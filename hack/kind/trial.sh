@@ -41,8 +41,9 @@ apply() {
 await() {
 	what=$1 deadline=$(($(date +%s) + 180))
 	shift
-	until "$@"; do
+	until "$@" 2>"$state/errors"; do
 		if [ "$(date +%s)" -gt $deadline ]; then
+			tail -n 3 "$state/errors" >&2
 			echo "kind: error: timed out waiting for $what" >&2
 			echo "kind: hint: run bin/isthmus --kubeconfig '$KUBECONFIG' --context east check" >&2
 			exit 1
@@ -55,7 +56,7 @@ await() {
 call() { echo "kubectl --context east -n shop exec deploy/caller -- /echo load --rps 10 --for 1s http://$1.shop.svc.clusterset.local:8080/"; }
 
 # served SERVICE CLUSTER
-served() { $(call "$1") 2>/dev/null | grep "\"$2\":10"; }
+served() { $(call "$1") | grep "\"$2\":10"; }
 
 stop() {
 	pid=$(cat "$state/dashboard.pid" 2>/dev/null) || return 0

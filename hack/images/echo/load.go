@@ -106,7 +106,10 @@ func ask(client *http.Client, method, url string, body int) (by string, err erro
 		return "", err
 	}
 	defer response.Body.Close()
-	var a answer
+	var a struct { // what the shop's responses have too
+		Cluster  string
+		Received int64
+	}
 	text, err := io.ReadAll(response.Body)
 	if err == nil && response.StatusCode != http.StatusOK {
 		return "", fmt.Errorf("status %d: %.200s", response.StatusCode, text)
