@@ -38,6 +38,7 @@ func TestFleetFromGit(t *testing.T) {
 	east, west, shop := clusters[0], clusters[1], clusters[2]
 	command := natLab{shop: shop}.pageCommand(t, gitOpsPage)
 	provideHelm(t, command)
+	output(t, goCommand(inRepository(t, "hack/kube/flux"), "build", "-o", filepath.Join(command.Dir, "bin", "flux"), "."))
 	for _, c := range clusters[:3] {
 		t.Cleanup(func() { c.removeReplaced(t) })
 		c.diagnoseOnFailure(t)
@@ -45,11 +46,11 @@ func TestFleetFromGit(t *testing.T) {
 	stillDrops := shop.dropInbound(t, east)
 	at := runWithCheckpoints(t, command)
 	at("one-invited", func() {
-		first := east.awaitInvited(t, "shop-17")
+		first := east.awaitInvited(t, "shop-17 west")
 		east.courierReadsNoKeys(t)
 		east.kubectl(t, "-n", system, "delete", "pod", east.leader(t).Name)
 		east.checkReports(t, "a token is ready for shop-17")
-		if east.awaitInvited(t, "shop-17") != first {
+		if east.awaitInvited(t, "shop-17 west") != first {
 			t.Error("a new leader replaced the token")
 		}
 		east.isthmus(t, "", "trust", "authority", "backup", "--out", filepath.Join(command.Dir, "recovery.age"))
@@ -61,10 +62,11 @@ func TestFleetFromGit(t *testing.T) {
 		}
 		west.reaches(t, importURL(shop.Name))
 		shop.reaches(t, importURL(west.Name))
-		east.awaitInvited(t, "")
+		east.awaitInvited(t, "shop-17 west")
 		stillDrops()
 	})
 	at("applied-again", func() {})
+	terminal{command.Dir, command.Env}.run(t, pageScript(t, "flux.md"))
 
 	const rows = `[{"name":"shop-17"},{"name":"north"},{"name":"twin"},{"name":"twin"},{"name":"*"},{"name":"far","hubs":["nowhere"]}]`
 	east.invite(t, rows)
@@ -77,6 +79,8 @@ func TestFleetFromGit(t *testing.T) {
 	east.isthmus(t, "", "trust", "authority", "transfer", "west", "--yes") // its row is gone, but it is still a member
 	west.checkReports(t, "never invited again", "a token is ready for north")
 	west.awaitInvited(t, "north")
+	east.awaitInvited(t, "shop-17")
+	east.invite(t, "[]")
 	east.awaitInvited(t, "")
 
 	west.invite(t, "[]")
@@ -104,7 +108,7 @@ func (c *cluster) invite(t *testing.T, rows string) {
 	c.kubectl(t, "apply", "-f", file)
 }
 
-// awaitInvited waits until only the named cluster, if any, has a Secret, and returns its token.
+// awaitInvited waits until only the named clusters have Secrets, and returns their tokens.
 func (c *cluster) awaitInvited(t *testing.T, name string) (token string) {
 	t.Helper()
 	eventually(t, "the Secrets of invitations in "+c.Name, func() error {
@@ -114,8 +118,9 @@ func (c *cluster) awaitInvited(t *testing.T, name string) (token string) {
 			return err
 		}
 		var names []string
+		token = ""
 		for _, s := range all.Items {
-			names, token = append(names, strings.TrimPrefix(s.Name, "isthmus-join-")), string(s.Data["token"])
+			names, token = append(names, strings.TrimPrefix(s.Name, "isthmus-join-")), token+string(s.Data["token"])
 		}
 		if strings.Join(names, " ") != name {
 			return fmt.Errorf("got %q, want %q", names, name)

@@ -76,11 +76,17 @@ func pageInClone(t *testing.T, page, continuation string, env ...string) inClone
 	return inClone{command, terminal{clone, command.Env}, home}
 }
 
-// addScript makes a file of testdata/manual available to run_pages.
+// pageScript returns the script of a file in testdata/manual.
+func pageScript(t *testing.T, name string) string {
+	t.Helper()
+	file := "hack/kube/checks/testdata/manual/" + name
+	return output(t, goCommand(inRepository(t, "."), "run", "./internal/manual/script", "kubernetes", file))
+}
+
+// addScript makes such a file available to run_pages.
 func (c inClone) addScript(t *testing.T, name string) {
 	t.Helper()
-	convert := goCommand(inRepository(t, "."), "run", "./internal/manual/script", "kubernetes", "hack/kube/checks/testdata/manual/"+name)
-	writeProgram(t, filepath.Join(c.home, "scripts"), name, output(t, convert))
+	writeProgram(t, filepath.Join(c.home, "scripts"), name, pageScript(t, name))
 }
 
 func (c inClone) finish(t *testing.T) {
