@@ -13,7 +13,7 @@ import (
 
 // Notes of the table.
 const (
-	callerNote = "`cluster.local/…`, a namespace, a service account and `*` name no trust domain. As an allowing value, each matches only workloads in this cluster. As a denying value, it matches workloads in any cluster."
+	callerNote = "`cluster.local/…`, a namespace, a service account and `*` name no trust domain. As an allowing value, each matches only workloads in this cluster, unless [a setting widens it](../security.md#names-in-policies). As a denying value, it matches workloads in any cluster."
 	onlyHTTP   = "HTTP only: on a TCP port, an ALLOW rule with this field matches nothing, and a DENY rule ignores the field."
 )
 

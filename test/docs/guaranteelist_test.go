@@ -95,6 +95,7 @@ var guarantees = []guarantee{
 	{"PERMISSIVE and DISABLE are ignored", "config.TestInvalidStoredObjectOfEveryKind"},
 	{"Its valid JWT rules apply", "config.TestInvalidStoredObjectOfEveryKind"},
 	{"only an invalid rule would accept are rejected", "config.TestInvalidStoredObjectOfEveryKind"},
+	{"If a rule has `presence: REQUIRED`", "config.TestRequiredTokenFailsClosed"},
 	{"Its valid egress hosts apply", "config.TestInvalidStoredObjectOfEveryKind"},
 	{"A listener with `tls` closes its port", "config.TestInvalidStoredObjectOfEveryKind"},
 	{"Its valid fields apply", "config.TestInvalidStoredObjectOfEveryKind"},
