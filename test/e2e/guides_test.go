@@ -43,11 +43,11 @@ func TestGuides(t *testing.T) {
 	if ran == 0 {
 		t.Fatalf("no page below %s runs on the demo", docs)
 	}
-	readme, err := manual.Read(filepath.Join(root, "README.md"))
-	if err != nil || readme.RunsOn != manual.Demo {
-		t.Fatalf("README.md does not run on the demo: %v", err)
+	examples, err := manual.Read("testdata/examples.md")
+	if err != nil {
+		t.Fatal(err)
 	}
-	t.Run("README.md", func(t *testing.T) { runPage(t, readme, root, "MANUAL_SAMPLES=strict") })
+	t.Run("examples", func(t *testing.T) { runPage(t, examples, root, "MANUAL_DOCS="+docs) })
 }
 
 // runPage runs a page against a demo of its own. With -v it logs the output, to copy into the page.
