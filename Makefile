@@ -98,7 +98,7 @@ STAGES =
 run-stages = RUNS=$(or $(RUNS),20) go run ./hack/testall $(or $(STAGES),-keep-earlier $(1))
 
 .PHONY: test-all
-test-all: capabilities ## the release gate, resuming an earlier run (STAGES); takes hours, and needs root, a C compiler, micromamba, mmdebstrap and rpm
+test-all: capabilities ## the release gate, resuming an earlier run (STAGES); takes hours, and needs root, a C compiler, micromamba, mmdebstrap, buildah, jq and rpm
 	@$(call run-stages,$(GATE_STAGES))
 
 .PHONY: test-search

@@ -56,7 +56,7 @@ await() {
 call() { echo "kubectl --context east -n shop exec deploy/caller -- /echo load --rps 10 --for 1s http://$1.shop.svc.clusterset.local:8080/"; }
 
 # served SERVICE CLUSTER
-served() { $(call "$1") | grep "\"$2\":10"; }
+served() { eval "$(call "$1")" | grep "\"$2\":10"; }
 
 stop() {
 	pid=$(cat "$state/dashboard.pid" 2>/dev/null) || return 0

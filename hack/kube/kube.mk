@@ -64,7 +64,7 @@ test-kube-registry:
 	$(KUBE_CHECKS) -run '^TestRegistry$$' -load-images=false -clusters 2 -nodes 1
 
 test-kube-kind:
-	$(KUBE_CHECKS) -run '^TestKindTrial$$' -load-images=false -clusters 2 -nodes 1
+	$(KUBE_CHECKS) -run '^TestKindTrial$$' -load-images=false -overlap=false -clusters 2 -nodes 1
 
 test-kube-database:
 	$(KUBE_CHECKS) -short -run '^TestDatabaseAcrossClusters$$' -clusters 2 -nodes 1

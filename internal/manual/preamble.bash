@@ -44,7 +44,7 @@ exits() { manual_status=$1; }
 retry_until() { manual_retry=1 manual_patterns=("$@"); }
 
 # run_block 'PAGE: TEXT' [SED-SCRIPT]: runs the bash block of a page below $MANUAL_DOCS that contains TEXT, as if it were a
-# visible block here. The script replaces its placeholders.
+# visible block here. A final $ in TEXT is the end of a line. The script replaces its placeholders.
 run_block() {
   local commands
   commands=$(manual_find "$@")
@@ -60,7 +60,7 @@ serve_block() {
   echo "--- $1"
   output=$(mktemp -p "$manual_dir")
   bash -e -o pipefail -c "$commands" >"$output" 2>&1 </dev/null &
-  eventually expect "$2" || status=1
+  eventually "expect ${2@Q} || ! kill -0 $!" && expect "$2" || status=1
   kill -- -$! || status=1
   wait $! || true
   cat "$output"
@@ -69,6 +69,7 @@ serve_block() {
 
 manual_find() {
   awk -v text="${1#*: }" '
+    BEGIN { sub(/[$]$/, "\n", text) }
     /^ *```/ { if (inside && index(block, text)) { printf "%s", block; found++ }; inside = /```bash/; block = ""; next }
     { block = block $0 "\n" }
     END { if (found != 1) { print found + 0, "blocks contain", text >"/dev/stderr"; exit 1 } }' "$MANUAL_DOCS/${1%%: *}" | sed "${2-}"

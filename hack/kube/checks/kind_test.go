@@ -34,6 +34,12 @@ esac
 
 // TestKindTrial runs make kind on the lab's clusters, and then the manual's examples against its shop.
 func TestKindTrial(t *testing.T) {
+	for i, c := range clusters { // kind's nodes share a network
+		other := clusters[1-i].Nodes[0]
+		if _, err := kubelab("exec", "--name", c.lab, c.Name, "--", "ip", "route", "replace", other.Address, "via", other.Link); err != nil {
+			t.Fatal(err)
+		}
+	}
 	nodes := t.TempDir()
 	c := pageInClone(t, kindPage, runPages, "NODES="+nodes, "LAB="+labName)
 	for name, script := range map[string]string{"kind": labKind, "docker": labDocker, "xdg-open": "#!/bin/sh\n"} {

@@ -49,6 +49,7 @@ var (
 	nodeCount    = flag.String("nodes", "2", "number of nodes in each cluster of the shared lab")
 	restrictive  = flag.Bool("restrictive", false, "start the shared lab in restrictive mode, as TestRestrictive needs")
 	preloaded    = flag.Bool("load-images", true, "load the images onto the nodes of the shared lab")
+	overlap      = flag.Bool("overlap", true, "give the clusters of the shared lab the same pod, Service and node networks")
 )
 
 // clusters are those of the shared lab.
@@ -89,7 +90,7 @@ func run(m *testing.M) (code int, err error) {
 	if err != nil {
 		return 1, err
 	}
-	s, err := up(labName, "--clusters", *clusterCount, "--nodes", *nodeCount, "--overlap", fmt.Sprint("--restrictive=", *restrictive))
+	s, err := up(labName, "--clusters", *clusterCount, "--nodes", *nodeCount, fmt.Sprint("--overlap=", *overlap), fmt.Sprint("--restrictive=", *restrictive))
 	if err != nil {
 		return 1, err
 	}
