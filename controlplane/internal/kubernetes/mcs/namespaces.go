@@ -147,6 +147,16 @@ func ownSettings(e *mcsv1.ServiceExport) string {
 // isWritten reports whether the controller wrote an export, and no user has edited or applied it since.
 func isWritten(e *mcsv1.ServiceExport) bool {
 	written, marked := e.Annotations[annotationWritten]
-	return marked && written == ownSettings(e) && e.Annotations[corev1.LastAppliedConfigAnnotation] == "" &&
-		len(e.Spec.ExportedLabels)+len(e.Spec.ExportedAnnotations) == 0
+	return marked && written == ownSettings(e) && !isApplied(e) && len(e.Spec.ExportedLabels)+len(e.Spec.ExportedAnnotations) == 0
+}
+
+// isApplied reports whether a tool has an object among its manifests. A patch or an update, by which a policy engine adds a
+// label, claims nothing. The API server does not record a server-side apply that sets no field.
+func isApplied(o metav1.Object) bool {
+	serverSide := func(m metav1.ManagedFieldsEntry) bool {
+		return m.Operation == metav1.ManagedFieldsOperationApply && m.Subresource == ""
+	}
+	marks := o.GetAnnotations()
+	return marks[corev1.LastAppliedConfigAnnotation] != "" || marks["meta.helm.sh/release-name"] != "" ||
+		slices.ContainsFunc(o.GetManagedFields(), serverSide)
 }

@@ -77,3 +77,38 @@ func TestNamespaceExportsItsServices(t *testing.T) {
 		expect("turned off between leaders", "own= web=x")
 	})
 }
+
+func TestAppliedExportOutlastsItsNamespacesAnnotation(t *testing.T) {
+	const apply, update = metav1.ManagedFieldsOperationApply, metav1.ManagedFieldsOperationUpdate
+	for manager, c := range map[string]struct {
+		operation               metav1.ManagedFieldsOperationType
+		subresource, annotation string
+		stays                   bool
+	}{
+		"kustomize-controller":      {operation: apply, stays: true},
+		"kubectl-client-side-apply": {operation: update, annotation: "kubectl.kubernetes.io/last-applied-configuration", stays: true},
+		"helm":                      {operation: update, annotation: "meta.helm.sh/release-name", stays: true},
+		"policy-engine":             {operation: update, annotation: "example.com/patched"},
+		"status-writer":             {operation: apply, subresource: "status"},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			l := newLeaderLab(t)
+			l.put("Namespace", "", "shop", `"isthmus.dev/export": "true"`, "")
+			l.put("Service", "shop", "web", "", `"ports": [{"port": 80}]`)
+			l.lead()
+			_, err := l.exports.update(t.Context(), l.exports.get(web), func(e *mcsv1.ServiceExport) {
+				e.Labels = map[string]string{"team": "shop"}
+				e.ManagedFields = []metav1.ManagedFieldsEntry{{Manager: manager, Operation: c.operation, Subresource: c.subresource}}
+				if c.annotation != "" {
+					e.Annotations[c.annotation] = "x"
+				}
+			})
+			l.must(err)
+			l.put("Namespace", "", "shop", "", "")
+			l.send()
+			if stays := l.exports.get(web) != nil; stays != c.stays {
+				t.Errorf("after a write by %s, the export stays: %t, want %t", manager, stays, c.stays)
+			}
+		})
+	}
+}

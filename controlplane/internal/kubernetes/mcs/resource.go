@@ -14,6 +14,7 @@ import (
 	"k8s.io/apimachinery/pkg/runtime/schema"
 	"k8s.io/client-go/dynamic"
 	"k8s.io/client-go/tools/cache"
+	mcsv1 "sigs.k8s.io/mcs-api/pkg/apis/v1beta1"
 
 	"isthmus.dev/isthmus/controlplane/internal/kubernetes/reconcile"
 	"isthmus.dev/isthmus/mesh"
@@ -48,7 +49,7 @@ func newResource[T any, P object[T]](
 	served := version.WithResource(strings.ToLower(kind) + "s")
 	r := &resource[T, P]{kind: version.WithKind(kind), client: client}
 	r.informer = reconcile.NewInformer(client, reconcile.Watch{
-		Resource: served, Versions: crdVersions[version.Group], Selector: selector,
+		Resource: served, Versions: crdVersions[version.Group], Selector: selector, ManagedFields: r.needsManagers(),
 		Indexers: cache.Indexers{byImport: func(o any) ([]string, error) { return []string{importOf(o.(P)).String()}, nil }},
 		Convert:  func(u *unstructured.Unstructured) (any, error) { return r.typed(u, nil) },
 		Changed: func(old, now metav1.Object) {
@@ -66,6 +67,9 @@ func (r *resource[T, P]) api() dynamic.NamespaceableResourceInterface {
 	return r.client.Resource(r.informer.Resource())
 }
 
+// needsManagers reports whether the kind's managed fields are read; see [isApplied].
+func (r *resource[T, P]) needsManagers() bool { return r.kind.Kind == mcsv1.ServiceExportKindName }
+
 // importOf returns the import that an object's label names.
 func importOf(o metav1.Object) mesh.ServiceName {
 	return mesh.ServiceName{Namespace: o.GetNamespace(), Name: o.GetLabels()[mesh.LabelImport]}
@@ -76,7 +80,9 @@ func (r *resource[T, P]) typed(u *unstructured.Unstructured, err error) (P, erro
 	if err != nil {
 		return nil, err
 	}
-	u.SetManagedFields(nil)
+	if !r.needsManagers() {
+		u.SetManagedFields(nil)
+	}
 	out := P(new(T))
 	return out, runtime.DefaultUnstructuredConverter.FromUnstructured(u.Object, out)
 }

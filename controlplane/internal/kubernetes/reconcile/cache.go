@@ -54,6 +54,8 @@ type Watch struct {
 	// Namespace and the label Selector may be empty.
 	Namespace, Selector string
 	Indexers            cache.Indexers
+	// ManagedFields keeps them in the cached objects.
+	ManagedFields bool
 	// Convert, if set, returns the form in which an object is cached.
 	Convert func(*unstructured.Unstructured) (any, error)
 	// Changed receives the cached forms. old is nil for a new object, and now for a deleted one.
@@ -69,7 +71,7 @@ type Informer struct {
 // Resource returns the resource in the version that is watched now.
 func (i *Informer) Resource() schema.GroupVersionResource { return *i.resource.Load() }
 
-// NewInformer returns an informer that has not started. Its objects have no managed fields.
+// NewInformer returns an informer that has not started.
 func NewInformer(client dynamic.Interface, w Watch) *Informer {
 	informer := &Informer{}
 	informer.resource.Store(&w.Resource)
@@ -97,7 +99,9 @@ func NewInformer(client dynamic.Interface, w Watch) *Informer {
 		if !ok {
 			return o, nil
 		}
-		u.SetManagedFields(nil)
+		if !w.ManagedFields {
+			u.SetManagedFields(nil)
+		}
 		if w.Convert == nil {
 			return u, nil
 		}
