@@ -80,6 +80,8 @@ type Trust struct {
 	// Refused were members until they were evicted, or are blocked here. The anchor keeps them out; this ends
 	// what they have open. Who left by itself is not among them.
 	Refused []ClusterName
+	// Unconfirmed are those of Refused that only wait for the confirmation after a restore.
+	Unconfirmed []ClusterName `json:",omitempty"`
 	// AnchorPEM are the local anchors, PEM: what proxies trust instead of the
 	// root. It permits exactly the hosts of Members; and after them those of
 	// this cluster's own intermediates, which permit its own host.

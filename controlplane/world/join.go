@@ -60,7 +60,7 @@ func identity(trust, last *mesh.Trust) *mesh.Trust {
 		return trust
 	}
 	alone := *last
-	alone.Members = nil
+	alone.Members, alone.Unconfirmed = nil, nil
 	if self, ok := last.Member(last.Self); ok {
 		alone.Members = []mesh.Member{*self}
 	}

@@ -97,3 +97,18 @@ func TestBlockedFile(t *testing.T) {
 		})
 	}
 }
+
+func TestHoldNamesTheMembersThatAreNotBlocked(t *testing.T) {
+	_, docs := chain(t, 2)
+	r := open(t, filepath.Join(t.TempDir(), "federation"))
+	must(t, r.Start(docs))
+	must(t, r.SetBlocked("c0", true))
+	for held, want := range map[bool][]mesh.ClusterName{true: {"c1"}, false: nil} {
+		r.Hold(held)
+		trust, err := r.Trust("east")
+		must(t, err)
+		if !slices.Equal(trust.Unconfirmed, want) {
+			t.Errorf("on hold %t: unconfirmed are %v, want %v", held, trust.Unconfirmed, want)
+		}
+	}
+}

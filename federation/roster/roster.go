@@ -344,6 +344,7 @@ func (r *Roster) Trust(self mesh.ClusterName) (*mesh.Trust, error) {
 	}
 	t := trust(d, self, blocked, kept)
 	if held {
+		t.Unconfirmed = slices.DeleteFunc(others(d, self), func(c mesh.ClusterName) bool { return slices.Contains(r.Blocked(), c) })
 		return t, nil
 	}
 	t.Links, t.LinkedPEM, err = r.links(d)

@@ -110,7 +110,7 @@ func (r *replica) Open(ctx context.Context) (platform.Cluster, error) {
 	}
 	c.source, c.observed, c.writes = r.source, r.observed, reconcile.NewMonitor()
 	c.imports = mcs.New(mcs.Config{
-		Client: p.client.Dynamic(), State: state, Namespaces: c.observed.activeNamespaces, Ports: ports,
+		Client: p.client.Dynamic(), State: state, Namespaces: c.observed.activeNamespaces, Ports: ports, Left: hasLeft(leaders),
 		Monitor: c.writes, Log: levels.Of(p.log, "registry"),
 	})
 	c.gateways = gateways{find: p.client.Gateways, via: c.Federation.Via, leaders: leaders, state: state, monitor: c.writes, log: p.log}
@@ -195,6 +195,7 @@ func (c *cluster) Parts(cp platform.ControlPlane) []platform.Part {
 		platform.LeaderOnly((&publisher{api: c.client, config: c.Config, state: c.state, monitor: c.writes, log: c.log}).run),
 		platform.LeaderOnly(c.machines.recordReadiness),
 		platform.LeaderOnly(c.declared.run),
+		platform.LeaderOnly(func(ctx context.Context) error { return recordDepartures(ctx, c.state, c.leaders, c.log) }),
 		platform.LeaderOnly(c.invitations.Run),
 		platform.LeaderOnly(func(ctx context.Context) error {
 			listener, err := listenForwarded(kube.AdminPort)

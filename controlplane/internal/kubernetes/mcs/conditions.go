@@ -77,7 +77,7 @@ func exportConditions(s *world.Snapshot, name mesh.ServiceName, failure string) 
 
 func exportReady(s *world.Snapshot, name mesh.ServiceName, failure string) metav1.Condition {
 	if s.Trust == nil {
-		return condition("Ready", false, "Pending", "this cluster is not in a federation; run isthmus cluster init or isthmus cluster join")
+		return condition("Ready", false, "Pending", "this cluster is not in a federation; isthmus check names the next step")
 	}
 	b := s.Backends.At(name)
 	switch self, member := s.Trust.Member(s.Trust.Self); {

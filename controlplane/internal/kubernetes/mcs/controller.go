@@ -53,6 +53,8 @@ type Config struct {
 	// Namespaces returns those that exist and are not terminating. It is complete when the state is ready.
 	Namespaces func() pmap.Map[string, types.UID]
 	Ports      *Ports
+	// Left is set if the cluster had left its federation when this leader started.
+	Left bool
 	// Omitted returns the findings about exports that this cluster's catalogue omits.
 	Omitted func() []mesh.Finding
 	Monitor *reconcile.Monitor

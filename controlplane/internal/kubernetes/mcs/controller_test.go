@@ -39,6 +39,9 @@ type leaderLab struct {
 	files      memoryFiles
 	state      *world.Owner
 	namespaces atomic.Pointer[pmap.Map[string, types.UID]]
+	// trust and left are what the next leader starts with.
+	trust *mesh.Trust
+	left  bool
 	*Controller
 	stop func()
 }
@@ -51,6 +54,7 @@ func newLeaderLab(t *testing.T) *leaderLab {
 		{Group: "discovery.k8s.io", Version: "v1", Resource: "endpointslices"}: "EndpointSliceList", serviceCIDRs: "ServiceCIDRList",
 		mcs.WithResource("serviceimports"): "ServiceImportList", mcs.WithResource("serviceexports"): "ServiceExportList",
 	})}
+	l.trust = &mesh.Trust{Federation: "mesh.example.com", Self: "east", Members: []mesh.Member{{Name: "east", Namespaces: []string{"*"}}, reachable("west")}}
 	created := 0 // the fake client serializes its reactors
 	l.api.PrependReactor("create", "*", func(action clienttesting.Action) (bool, runtime.Object, error) {
 		u := action.(clienttesting.CreateAction).GetObject().(*unstructured.Unstructured)
@@ -99,6 +103,7 @@ func (l *leaderLab) lead(updates ...mesh.Update) {
 	l.must(err)
 	l.state = world.New(world.Config{})
 	l.Controller = New(Config{Client: l.api, State: l.state, Ports: ports, Omitted: func() []mesh.Finding { return nil }, Log: slog.New(slog.DiscardHandler)})
+	l.Left = l.left
 	l.Namespaces = func() pmap.Map[string, types.UID] { return *l.namespaces.Load() }
 	ctx, cancel := context.WithCancel(context.Background())
 	var running sync.WaitGroup
@@ -111,7 +116,7 @@ func (l *leaderLab) lead(updates ...mesh.Update) {
 	}
 	l.stop = func() { cancel(); running.Wait() }
 	updates = append(updates, ports.Stored(maps.Keys(nameSet{})),
-		mesh.SetTrust{Trust: &mesh.Trust{Federation: "mesh.example.com", Self: "east", Members: []mesh.Member{{Name: "east", Namespaces: []string{"*"}}, reachable("west")}}},
+		mesh.SetTrust{Trust: l.trust},
 		mesh.SetWorkload{Workload: &mesh.Workload{Name: mesh.WorkloadName{Namespace: mesh.SystemNamespace, Name: "edge"}, Address: netip.MustParseAddr("10.0.0.9"), Edge: true, Ready: true}})
 	for _, source := range mesh.Sources {
 		updates = append(updates, mesh.Synced{Source: source})

@@ -2,6 +2,7 @@ package mcs
 
 import (
 	"cmp"
+	"maps"
 	"slices"
 
 	corev1 "k8s.io/api/core/v1"
@@ -78,13 +79,16 @@ func (r *edgeRoute) slices(service mesh.ServiceName, edges []*mesh.Workload, loc
 	return out
 }
 
-// retainRemote returns the slices of an import while the catalogue of one of its exporters is missing. It removes no port and
-// no pod of another cluster, but still follows the local endpoints and the edge proxies.
+// retainRemote returns the slices of an import while the catalogue of one of its exporters is missing. It removes no assigned
+// port and no pod of another cluster, but still follows the local endpoints and the edge proxies.
 func retainRemote(snapshot *world.Snapshot, owner *mcsv1.ServiceImport, live []*discoveryv1.EndpointSlice) []slice {
 	name := mesh.ServiceName{Namespace: owner.Namespace, Name: owner.Name}
 	self, headless := snapshot.Identity.Self, owner.Spec.Type == mcsv1.Headless
 	var retained []slice
 	route := &edgeRoute{}
+	// Assignments are lost with the state, so a port in a slice may lead to another import by now.
+	assigned := slices.Collect(maps.Values(value(snapshot.EdgePorts.At(name))))
+	unassigned := func(p discoveryv1.EndpointPort) bool { return !slices.Contains(assigned, uint32(value(p.Port))) }
 	slices.SortFunc(live, func(a, b *discoveryv1.EndpointSlice) int { return cmp.Compare(a.Name, b.Name) })
 	for _, s := range live {
 		switch is := contentOf(s); {
@@ -92,7 +96,7 @@ func retainRemote(snapshot *world.Snapshot, owner *mcsv1.ServiceImport, live []*
 		case headless || len(is.ports) == 0:
 			retained = append(retained, is)
 		default:
-			route.add(is.cluster, is.ports...)
+			route.add(is.cluster, slices.DeleteFunc(slices.Clone(is.ports), unassigned)...)
 		}
 	}
 	i := snapshot.Imports.At(name)

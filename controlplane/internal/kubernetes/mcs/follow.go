@@ -140,7 +140,8 @@ func (c *Controller) edgePortsOf(s *world.Snapshot, name mesh.ServiceName) (port
 	if !c.hasNamespace(name.Namespace) {
 		return nil, true
 	}
-	complete = s.Identity != nil && !slices.ContainsFunc(s.Identity.Members, func(m mesh.Member) bool { return memberUndecided(s, name, &m) })
+	complete = s.Identity != nil && len(s.Identity.Unconfirmed) == 0 &&
+		!slices.ContainsFunc(s.Identity.Members, func(m mesh.Member) bool { return memberUndecided(s, name, &m) })
 	if i := s.Imports.At(name); i != nil {
 		for _, number := range remotePorts(i) {
 			ports = append(ports, need{number: number, parties: exportersOf(i, number)})
@@ -165,19 +166,23 @@ func (c *Controller) namespaceChanges(old pmap.Map[string, types.UID], s *world.
 	return now
 }
 
-// undecided reports whether another member may export a name although the snapshot's import does not list it: its catalogue
-// has not arrived, or is not merged yet.
+// undecided reports whether a member may export a name although the snapshot's import does not list it: the member awaits
+// confirmation, its catalogue has not arrived, or its export is not merged yet.
 func undecided(s *world.Snapshot, name mesh.ServiceName, cluster mesh.ClusterName) bool {
 	member, ok := s.Identity.Member(cluster)
-	return ok && memberUndecided(s, name, member)
+	return ok && memberUndecided(s, name, member) || slices.Contains(s.Identity.Unconfirmed, cluster)
 }
 
 func memberUndecided(s *world.Snapshot, name mesh.ServiceName, member *mesh.Member) bool {
 	cluster := member.Name
-	if cluster == s.Identity.Self || !member.Grants(name.Namespace) {
+	if !member.Grants(name.Namespace) {
 		return false
 	}
 	catalogue, i := s.Remote.At(cluster), s.Imports.At(name)
+	if cluster == s.Identity.Self {
+		own := s.Services.At(name)
+		return i == nil && own != nil && own.Export != nil
+	}
 	if catalogue == nil {
 		return true
 	}

@@ -50,6 +50,9 @@ func (c *Controller) sync(ctx context.Context, name mesh.ServiceName) (problem s
 }
 
 func (c *Controller) syncImport(ctx context.Context, s *world.Snapshot, name mesh.ServiceName) (problem string, err error) {
+	if s.Identity == nil && !c.Left {
+		return "", nil // the state may be lost, and clients still use the imports' addresses
+	}
 	i, existing := s.Imports.At(name), c.imports.get(name)
 	if existing != nil && c.owns(existing) && s.Identity != nil && slices.ContainsFunc(existing.Status.Clusters, func(of mcsv1.ClusterStatus) bool {
 		return undecided(s, name, mesh.ClusterName(of.Cluster))
