@@ -107,7 +107,9 @@ func checkState(snapshot *world.Snapshot) health.Check {
 func checkMembership(snapshot *world.Snapshot) health.Check {
 	t := snapshot.Trust
 	if t == nil {
-		return health.Check{ID: "federation", Status: health.Warn, Message: "this cluster is not in a federation and is waiting to join one", Hint: "create one with 'isthmus cluster init' or join one with 'isthmus cluster join'"}
+		return health.Check{ID: "federation", Status: health.Warn, Message: "this cluster is not in a federation and is waiting to join one",
+			Hint: "join one with 'isthmus cluster join'; a member that has lost its state must restore a backup or rejoin " +
+				"(docs/operations/recover.md); only if no federation exists yet, create one with 'isthmus cluster init'"}
 	}
 	if _, ok := t.Member(t.Self); !ok {
 		return health.Check{ID: "federation", Status: health.Fail, Message: fmt.Sprintf("cluster %s is no longer a member of the federation", t.Self), Hint: "create a join token on the authority cluster and join again"}

@@ -15,8 +15,8 @@ import (
 )
 
 func (c *cluster) Checks(ctx context.Context) []health.Check {
-	return slices.Concat(c.declared.checks(ctx), c.source.Checks(), []health.Check{c.writes.Check()}, c.imports.Checks(),
-		c.invitations.Checks(), checkPins(c.state.Snapshot(), c.Sidecar.Tags, version.String(), c.proxies()),
+	return slices.Concat(c.declared.checkMembership(ctx, c.client.Dynamic()), c.source.Checks(), []health.Check{c.writes.Check()},
+		c.imports.Checks(), c.invitations.Checks(), checkPins(c.state.Snapshot(), c.Sidecar.Tags, version.String(), c.proxies()),
 		c.checkSidecars(ctx), c.guards.Checks(ctx), c.machines.checks(ctx), c.client.Checks(ctx))
 }
 

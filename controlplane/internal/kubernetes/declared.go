@@ -28,6 +28,8 @@ const (
 	declaredEvery, rejectedPause = 2 * time.Second, time.Minute
 	// declaredTimeout limits one attempt.
 	declaredTimeout = time.Minute
+	// waitsForGateway is the reason for a pending membership that no token can resolve.
+	waitsForGateway = "waiting for the east-west gateway's address"
 	// tokenKey is the key of the join token in its Secret.
 	tokenKey = "token"
 	// memberFile, in the leaders' directory, holds the last membership as CLUSTER.FEDERATION. It outlives the membership, so that
@@ -162,7 +164,7 @@ func (d *declared) request(token, rejected string, send func() error) *pending {
 	case err == nil:
 		return nil
 	case code == platform.CodeNoGatewayAddress:
-		return &pending{"waiting for the east-west gateway's address",
+		return &pending{waitsForGateway,
 			hint.Wrap(err, "if the cluster has no load balancer controller, set the Helm value gateway.type to NodePort, or set gateway.addresses")}
 	case code == join.CodeUnreachable:
 		return &pending{"waiting for the authority cluster", err}

@@ -13,6 +13,7 @@ import (
 	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
 	"k8s.io/client-go/dynamic"
 
+	"isthmus.dev/isthmus/internal/health"
 	"isthmus.dev/isthmus/internal/hint"
 	"isthmus.dev/isthmus/mesh"
 )
@@ -38,26 +39,62 @@ func (d *declared) recall(ctx context.Context, api dynamic.Interface) error {
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}
-	d.former = strings.Fields(string(stored))
+	known := strings.Fields(string(stored))
+	d.former, err = appendFormer(ctx, api, known)
+	if err != nil || len(d.former) == len(known) {
+		return err
+	}
+	return d.leaders.Write(formerFile, []byte(strings.Join(d.former, "\n")))
+}
+
+// appendFormer adds the memberships that the root CA ConfigMaps name.
+func appendFormer(ctx context.Context, api dynamic.Interface, former []string) ([]string, error) {
 	ctx, cancel := context.WithTimeout(ctx, declaredTimeout)
 	defer cancel()
 	byName := metav1.ListOptions{FieldSelector: "metadata.name=" + mesh.RootMap}
 	maps, err := api.Resource(corev1.SchemeGroupVersion.WithResource("configmaps")).List(ctx, byName)
 	if err != nil {
-		return fmt.Errorf("list the ConfigMaps %s, to find an earlier membership: %w", mesh.RootMap, err)
+		return nil, fmt.Errorf("list the ConfigMaps %s, to find an earlier membership: %w", mesh.RootMap, err)
 	}
-	known := len(d.former)
 	for _, item := range maps.Items {
 		text, _, _ := unstructured.NestedString(item.Object, "data", mesh.ControlPlaneKey)
 		id, err := mesh.ParseSPIFFEID(text)
-		if err == nil && len(d.former) < maxFormer && !slices.Contains(d.former, string(id.TrustDomain)) {
-			d.former = append(d.former, string(id.TrustDomain))
+		if err == nil && len(former) < maxFormer && !slices.Contains(former, string(id.TrustDomain)) {
+			former = append(former, string(id.TrustDomain))
 		}
 	}
-	if len(d.former) == known {
-		return nil
+	return former, nil
+}
+
+// recovery is the fix for a cluster that has lost its state. Nothing that is left shows whether it was the authority.
+func recovery(cluster string) string {
+	return "restore the state Secrets, or rejoin with a token from 'isthmus cluster token create " + cluster + " --rejoin'; " +
+		"if this cluster was the authority, a rejoin first needs 'isthmus trust authority restore' on another member " +
+		"(docs/operations/recover.md)"
+}
+
+// checkMembership is [declared.checks], but leads a cluster that has lost its state back into its federation.
+func (d *declared) checkMembership(ctx context.Context, api dynamic.Interface) []health.Check {
+	checks := d.checks(ctx)
+	if d.control.Trust() != nil || hasLeft(d.leaders) {
+		return checks
 	}
-	return d.leaders.Write(formerFile, []byte(strings.Join(d.former, "\n")))
+	if _, err := d.leaders.Read(memberFile); err == nil {
+		return checks
+	}
+	former, err := appendFormer(ctx, api, slices.Clone(d.former))
+	if err != nil || len(former) == 0 {
+		return checks
+	}
+	cluster, federation, _ := strings.Cut(former[0], ".")
+	if len(checks) == 0 {
+		checks = []health.Check{{ID: "federation", Status: health.Warn, Message: "this cluster is waiting to join a federation"}}
+	}
+	checks[0].Message += fmt.Sprintf("; the ConfigMaps %s show that it was %s of federation %s", mesh.RootMap, cluster, federation)
+	if !strings.Contains(checks[0].Message, waitsForGateway) { // a rejoin needs that too
+		checks[0].Hint = recovery(cluster)
+	}
+	return checks
 }
 
 // lost returns why the values must not found their federation again, or nil.
@@ -66,10 +103,7 @@ func (d *declared) lost() *pending {
 		if cluster, federation, _ := strings.Cut(member, "."); federation == d.Name {
 			err := fmt.Errorf("cluster %s of federation %s has lost its state, and a new federation of that name would have another root CA",
 				cluster, federation)
-			return &pending{"the federation values are ignored", hint.Wrapf(err,
-				"restore the state Secrets; or set federation.joinTokenSecret to a Secret with the output of "+
-					"'isthmus cluster token create %s --rejoin', after 'isthmus trust authority restore' on another member if this one was "+
-					"the authority; or, to start again, run: isthmus cluster init %s --federation %s", cluster, d.Cluster, d.Name)}
+			return &pending{"the federation values are ignored", hint.Wrap(err, recovery(cluster))}
 		}
 	}
 	return nil

@@ -1,7 +1,10 @@
 package kubernetes
 
 import (
+	"fmt"
+	"strings"
 	"testing"
+	"testing/synctest"
 
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
@@ -76,5 +79,21 @@ func TestValuesAfterLostState(t *testing.T) {
 		},
 	} {
 		t.Run(name, func(t *testing.T) { inDeclaredLab(t, test) })
+	}
+}
+
+func TestCheckLeadsAFormerMemberBack(t *testing.T) {
+	for _, values := range []Declaration{{}, {Name: "mesh.example.com", Cluster: "east"}, {JoinTokenSecret: "join"}} {
+		inDeclaredLab(t, func(l *declaredLab) {
+			l.maps = []runtime.Object{rootMapOf("shop", "east.mesh.example.com")}
+			l.lead(values)
+			synctest.Wait()
+			got := fmt.Sprint(l.leader.checkMembership(l.t.Context(), configMaps(l.maps)))
+			for advice, want := range map[string]bool{"create east --rejoin": true, "trust authority restore": true, "cluster init": false} {
+				if strings.Contains(got, advice) != want {
+					l.t.Errorf("with the values %+v, the checks are %s; want %q in them: %t", values, got, advice, want)
+				}
+			}
+		})
 	}
 }
