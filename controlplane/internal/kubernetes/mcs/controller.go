@@ -72,6 +72,8 @@ type Controller struct {
 	exports  *resource[mcsv1.ServiceExport, *mcsv1.ServiceExport]
 
 	byNamespace *namespaceExports
+	// watching is set once other goroutines may read the caches above.
+	watching atomic.Bool
 
 	// omitted has the messages of Config.Omitted by the findings' objects.
 	omitted atomic.Pointer[map[string]string]
@@ -111,6 +113,7 @@ func (c *Controller) Run(ctx context.Context) error {
 		return nil
 	}
 	running.Go(func() { c.byNamespace.watchServices(ctx) })
+	c.watching.Store(true)
 	c.restoreClusterIPs()
 	c.queue.Run(ctx, func() { c.follow(ctx) })
 	return nil
@@ -205,8 +208,14 @@ func (c *Controller) report(name mesh.ServiceName, problem string) bool {
 	return before != problem
 }
 
-// Checks returns warnings about imports, or nothing.
-func (c *Controller) Checks() []health.Check { return append(c.importChecks(), c.shareChecks()...) }
+// Checks returns warnings about imports and exports, or nothing.
+func (c *Controller) Checks() []health.Check {
+	checks := append(c.importChecks(), c.shareChecks()...)
+	if c.watching.Load() {
+		checks = append(checks, c.byNamespace.checks()...)
+	}
+	return checks
+}
 
 // importChecks reports the imports that are not ready. It returns nothing while all are.
 func (c *Controller) importChecks() []health.Check {

@@ -41,6 +41,7 @@ func (c *Controller) follow(ctx context.Context) {
 		}
 		s := c.State.Snapshot()
 		c.changes(seen, s, unsettled, due)
+		c.byNamespace.meshChanged(seen.Mesh, s.Mesh)
 		seen, namespaces = s, c.namespaceChanges(namespaces, s, due)
 		ports, err := c.Ports.assign(due, func(name mesh.ServiceName) ([]need, bool) {
 			needs, complete := c.edgePortsOf(s, name)

@@ -16,8 +16,12 @@ import (
 
 	"isthmus.dev/isthmus/config"
 	"isthmus.dev/isthmus/controlplane/internal/kubernetes/reconcile"
+	"isthmus.dev/isthmus/controlplane/internal/platform"
+	"isthmus.dev/isthmus/internal/health"
 	"isthmus.dev/isthmus/internal/settings"
+	"isthmus.dev/isthmus/internal/several"
 	"isthmus.dev/isthmus/mesh"
+	"isthmus.dev/isthmus/rule"
 )
 
 // annotationWritten has the [ownSettings] of a ServiceExport as the controller wrote it.
@@ -30,11 +34,12 @@ type namespaceExports struct {
 	namespaces *resource[metav1.PartialObjectMetadata, *metav1.PartialObjectMetadata]
 	services   *resource[corev1.Service, *corev1.Service]
 	// used is closed at the first such namespace. Until then, no Service is cached.
-	used chan struct{}
+	used  chan struct{}
+	state platform.State
 }
 
 func (c *Controller) newNamespaceExports() *namespaceExports {
-	n := &namespaceExports{queue: c.queue, exports: c.exports, used: make(chan struct{})}
+	n := &namespaceExports{queue: c.queue, exports: c.exports, state: c.State, used: make(chan struct{})}
 	use := sync.OnceFunc(func() { close(n.used) })
 	n.services = newResource[corev1.Service](c.Client, corev1.SchemeGroupVersion, config.KindService, "!"+mesh.LabelImport, n.changed)
 	changed := func(namespace metav1.Object) {
@@ -84,7 +89,7 @@ func (n *namespaceExports) sync(ctx context.Context, name mesh.ServiceName) erro
 		return reconcile.ErrPending
 	}
 	var err error
-	if service := n.services.get(name); wanted && service != nil && exportable(service) {
+	if service := n.services.get(name); wanted && service != nil && exportable(service) && (existing != nil || !n.isPrivate(service)) {
 		err = n.write(ctx, namespace, service)
 	} else if existing != nil {
 		// The version guards against a user's edit that the cache does not have yet.
@@ -100,6 +105,42 @@ func (n *namespaceExports) sync(ctx context.Context, name mesh.ServiceName) erro
 func exportable(s *corev1.Service) bool {
 	tcp := func(p corev1.ServicePort) bool { return p.Protocol == corev1.ProtocolTCP || p.Protocol == "" }
 	return exportSetting(s, true) && s.Spec.Type != corev1.ServiceTypeExternalName && slices.ContainsFunc(s.Spec.Ports, tcp)
+}
+
+// isPrivate reports whether a Service limits its clients in a way that does not hold for those of other clusters, and has not
+// asked for an export itself.
+func (n *namespaceExports) isPrivate(s *corev1.Service) bool {
+	own := strings.Fields(strings.ReplaceAll(s.Annotations["networking.istio.io/exportTo"], ",", " "))
+	hidden := n.state.Snapshot().Mesh.Defaults().Audience(s.Namespace, &mesh.Service{ExportTo: own}) != nil
+	return (hidden || value(s.Spec.InternalTrafficPolicy) == corev1.ServiceInternalTrafficPolicyLocal) && !exportSetting(s, false)
+}
+
+// meshChanged queues every Service if the default of exportTo differs.
+func (n *namespaceExports) meshChanged(old, now *rule.Mesh) {
+	if !slices.Equal(old.Defaults().Services, now.Defaults().Services) {
+		for _, name := range n.services.names() {
+			n.changed(&metav1.ObjectMeta{Namespace: name.Namespace, Name: name.Name})
+		}
+	}
+}
+
+// checks names the written exports of private Services. They stay, because other clusters may depend on them.
+func (n *namespaceExports) checks() []health.Check {
+	var names []string
+	for _, name := range n.exports.names() {
+		if e, s := n.exports.get(name), n.services.get(name); e != nil && s != nil && isWritten(e) && n.isPrivate(s) {
+			names = append(names, name.String())
+		}
+	}
+	if len(names) == 0 {
+		return nil
+	}
+	slices.Sort(names)
+	return []health.Check{{
+		ID: "private-exports", Status: health.Warn,
+		Message: "Services that are private by exportTo or internalTrafficPolicy are exported with their namespace: " + several.Of(names, 5),
+		Hint:    "annotate each Service with " + settings.Export.Key + "=false to withdraw it, or with =true to keep it",
+	}}
 }
 
 func (n *namespaceExports) write(ctx context.Context, namespace, service metav1.Object) error {

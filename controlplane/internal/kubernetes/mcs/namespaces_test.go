@@ -15,6 +15,7 @@ import (
 
 	"isthmus.dev/isthmus/internal/settings"
 	"isthmus.dev/isthmus/mesh"
+	"isthmus.dev/isthmus/rule"
 )
 
 // put creates or replaces a core object. annotations and spec are members of JSON objects.
@@ -111,4 +112,35 @@ func TestAppliedExportOutlastsItsNamespacesAnnotation(t *testing.T) {
 			}
 		})
 	}
+}
+
+func TestNamespaceSkipsPrivateServices(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		l := newLeaderLab(t)
+		expect := func(want string) {
+			t.Helper()
+			if got := fmt.Sprint(slices.SortedFunc(slices.Values(l.exports.names()), mesh.ServiceName.Compare)); got != want {
+				t.Errorf("exports %s, want %s", got, want)
+			}
+		}
+		const port, hidden, on = `"ports": [{"port": 80}]`, `"networking.istio.io/exportTo": "., bank"`, `"isthmus.dev/export": "true"`
+		l.put("Namespace", "", "shop", on, "")
+		l.put("Service", "shop", "web", "", port)
+		l.put("Service", "shop", "public", `"networking.istio.io/exportTo": "., *"`, port)
+		l.put("Service", "shop", "hidden", hidden, port)
+		l.put("Service", "shop", "meant", hidden+", "+on, port)
+		l.put("Service", "shop", "node", "", port+`, "internalTrafficPolicy": "Local"`)
+		name := mesh.ObjectName{Kind: "MeshSettings", Namespace: mesh.SystemNamespace, Name: "default"}
+		private := &rule.Mesh{Exports: rule.ExportDefaults{Services: rule.ExportTo{"."}}}
+		l.lead(mesh.SetObject{Name: name, Value: &rule.Object{Name: name, Mesh: private}})
+		expect("[shop/meant shop/public]")
+		l.send(mesh.SetObject{Name: name})
+		expect("[shop/meant shop/public shop/web]")
+		l.put("Service", "shop", "web", hidden, port)
+		l.send()
+		expect("[shop/meant shop/public shop/web]")
+		if got := l.Checks(); len(got) != 1 || !strings.HasSuffix(got[0].Message, ": shop/web") {
+			t.Errorf("the checks are %v, want one that names only shop/web", got)
+		}
+	})
 }
