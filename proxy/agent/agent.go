@@ -40,6 +40,7 @@ import (
 	"isthmus.dev/isthmus/proxy/internal/loopback"
 	"isthmus.dev/isthmus/proxy/internal/ondemand"
 	"isthmus.dev/isthmus/proxy/internal/parking"
+	"isthmus.dev/isthmus/proxy/internal/pathloss"
 	"isthmus.dev/isthmus/proxy/internal/revocation"
 	"isthmus.dev/isthmus/proxy/internal/sourcelimit"
 	"isthmus.dev/isthmus/proxy/internal/suspect"
@@ -156,7 +157,7 @@ func (a *Agent) wire() error {
 		Kind: cfg.Kind, StateDir: cfg.StateDir, Identity: a.identity, Envoy: a.envoy, Suspects: a.suspects, Secrets: a.wireSecrets(state), Log: cfg.Log,
 		PortOffset: cfg.PortOffset, Demand: a.wireLoader(), Names: cfg.Names, Subscribers: []func(xds.State){updateIPv6, a.updateExternal, a.application.SetBundles, a.telemetry.Apply},
 		DeadPorts: a.deadPorts, Loopback: a.wireLoopback(), Uplink: link, Families: a.families, Tunnels: a.tunnels,
-		Upstreams: upstreamlimit.New(a.envoy.Spare), SecretAPI: a.secretAPI(),
+		Upstreams: upstreamlimit.New(a.envoy.Spare), SecretAPI: a.secretAPI(), PathLoss: a.wirePathLoss(),
 	})
 	a.health = health.New(health.Config{
 		Kind: cfg.Kind, Probe: cfg.Probe, Kubelet: cfg.Kubelet != "", Envoy: a.envoy.Admin, XDS: a.xds, Loads: a.loader, InUse: a.application.InUse, Log: cfg.Log,
@@ -182,6 +183,17 @@ func (a *Agent) wire() error {
 		Loads: a.loader.Stats, Ready: a.health.Serving,
 	}
 	return nil
+}
+
+func (a *Agent) wirePathLoss() pathloss.Options {
+	o := pathloss.Options{
+		CapsRTO: pathloss.KernelCapsRTO(), Marked: a.cfg.Kind == mesh.Sidecar && !a.cfg.Unmarked, OnlyClusters: a.cfg.Kind == mesh.Ingress,
+	}
+	if !o.CapsRTO {
+		a.cfg.Log.Info("the kernel lacks TCP_RTO_MAX_MS, so a busy TCP session can outlast a lost peer by 15 minutes",
+			"hint", "use Linux 6.15 or later, or set a short tcpKeepalive in a DestinationRule")
+	}
+	return o
 }
 
 // Run runs the proxy until Stop has ended it in order (nil), ctx ends it at once, or it cannot go on. It does not

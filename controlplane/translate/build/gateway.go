@@ -1,6 +1,7 @@
 package build
 
 import (
+	"maps"
 	"reflect"
 	"slices"
 
@@ -8,7 +9,9 @@ import (
 	"isthmus.dev/isthmus/controlplane/translate"
 	"isthmus.dev/isthmus/controlplane/world"
 	"isthmus.dev/isthmus/internal/pmap"
+	"isthmus.dev/isthmus/internal/tcpkeepalive"
 	"isthmus.dev/isthmus/mesh"
+	"isthmus.dev/isthmus/rule"
 	"isthmus.dev/isthmus/xds"
 )
 
@@ -17,8 +20,8 @@ import (
 func (st *step) slots() map[mesh.ServiceName]bool {
 	c := newChange()
 	names := map[mesh.ServiceName]bool{}
-	if !sameSelf(st.old.Identity, st.new.Identity) || !reflect.DeepEqual(linksOf(st.old), linksOf(st.new)) {
-		for name := range st.new.Services.Keys() { // grants may be others
+	if !sameSelf(st.old.Identity, st.new.Identity) || !reflect.DeepEqual(linksOf(st.old), linksOf(st.new)) || st.old.Mesh != st.new.Mesh {
+		for name := range st.new.Services.Keys() { // grants and root namespaces may be others
 			names[name] = true
 		}
 	}
@@ -33,6 +36,11 @@ func (st *step) slots() map[mesh.ServiceName]bool {
 	}
 	if !slices.Equal(st.old.Edges, st.new.Edges) {
 		for name := range st.edge.exports.Keys() {
+			names[name] = true
+		}
+	}
+	for host := range pmap.Diff(st.old.Rules, st.new.Rules) {
+		if name, _ := mesh.ServiceOf(host); !maps.Equal(keepalives(st.old, name), keepalives(st.new, name)) {
 			names[name] = true
 		}
 	}
@@ -97,10 +105,15 @@ func (st *step) slotsOf(c *change, name mesh.ServiceName) {
 			c.remove(xds.EndpointType, sni)
 		}
 	}
+	had, has := keepalives(st.old, name), keepalives(st.new, name)
 	for sni, is := range after {
 		was, known := before[sni]
-		if !known {
-			c.put(xds.ClusterType, translate.SlotCluster(sni))
+		if keepalive := has[is.Port.Number]; !known || keepalive != had[is.Port.Number] {
+			cluster := translate.SlotCluster(sni)
+			if keepalive != "" {
+				cluster = xds.Encoded(sni, cluster.Body.MessageName(), slices.Concat(cluster.Body.Value, []byte(keepalive)))
+			}
+			c.put(xds.ClusterType, cluster)
 			st.work.Slots++
 		}
 		if !known || was.Port != is.Port || !slices.Equal(was.Pods, is.Pods) || hasBare(is) && !slices.Equal(st.old.Edges, st.new.Edges) {
@@ -108,6 +121,24 @@ func (st *step) slotsOf(c *change, name mesh.ServiceName) {
 			st.work.Slots++
 		}
 	}
+}
+
+// keepalives returns, by port, the short TCP keepalives that apply to an exported service in its own namespace, as encoded fields
+// of an Envoy cluster. Only the gateway can notice that the node of a remote client's server is lost.
+func keepalives(s *world.Snapshot, name mesh.ServiceName) map[uint32]string {
+	service, rules := exported(s, name), s.Rules.At(name.ClusterSetHost())
+	if service == nil || rules == nil {
+		return nil
+	}
+	self := selfOf(s)
+	host := rule.Host{Name: name.ClusterSetHost(), Service: name, Rules: rules, Root: self.Root, SecondRoot: self.SecondRoot}
+	effective, out := host.For(name.Namespace), map[uint32]string{}
+	for _, p := range service.Ports {
+		if pool := effective.Settings(p.Number, "", self.Cluster).Pool; pool != nil && pool.OwnKeepalive {
+			out[p.Number] = string(tcpkeepalive.Shortened(pool.TCP))
+		}
+	}
+	return out
 }
 
 // targetsIn are the slots and headless pods of a service that this cluster exports and may, by server name. Links know none: to

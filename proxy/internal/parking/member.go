@@ -23,6 +23,7 @@ import (
 	"isthmus.dev/isthmus/internal/httpsproxy"
 	"isthmus.dev/isthmus/internal/tunnels"
 	"isthmus.dev/isthmus/mesh"
+	"isthmus.dev/isthmus/proxy/internal/pathloss"
 )
 
 const (
@@ -162,6 +163,7 @@ func (t *target) park(ctx context.Context) (*link, error) {
 	}
 	if tcp, ok := l.raw.(*net.TCPConn); ok {
 		_ = tcp.SetKeepAlivePeriod(keepalive) // it fails only if the connection does
+		pathloss.Limit(tcp)
 	}
 	verdict, err := l.receive(replyTimeout)
 	if err == nil && verdict.kind != accepted {

@@ -53,6 +53,8 @@ func TestRewritesUnderstandTheTranslator(t *testing.T) {
 		{"suspect steers away", steersAway},
 		{"websocket makes twins that servers accept", makesTwins},
 		{"upstreamlimit finds gateways and applications", limitsUpstreams},
+		{"gatewaykeepalive follows a headless import's rule", followsHeadlessKeepalive},
+		{"pathloss limits clusters and listeners", limitsLostPaths},
 		{"sessionlog finds the entries of streams and connections", reportsSessions},
 		{"jointags joins the tags of requests", joinsTags},
 		{"loopback leads TCP slots to a copy", leadsOverLoopback},

@@ -1,0 +1,34 @@
+// Package tcpkeepalive compares TCP keepalive settings by how soon they end a connection.
+package tcpkeepalive
+
+import (
+	"cmp"
+	"time"
+
+	clusterv3 "github.com/envoyproxy/go-control-plane/envoy/config/cluster/v3"
+	corev3 "github.com/envoyproxy/go-control-plane/envoy/config/core/v3"
+	"google.golang.org/protobuf/proto"
+)
+
+// Default is the [Limit] of the mesh's own settings.
+const Default = 130 * time.Second
+
+// Limit returns how long an idle connection outlasts its peer. Unset fields have Linux's defaults, and k may be nil.
+func Limit(k *corev3.TcpKeepalive) time.Duration {
+	idle, interval := cmp.Or(k.GetKeepaliveTime().GetValue(), 7200), cmp.Or(k.GetKeepaliveInterval().GetValue(), 75)
+	probes := cmp.Or(k.GetKeepaliveProbes().GetValue(), 9)
+	const longest = 1 << 31 // seconds; prevents an overflow
+	return time.Duration(min(uint64(idle)+uint64(interval)*uint64(probes), longest)) * time.Second
+}
+
+// Shortened reduces an encoded Envoy cluster to its keepalive. It returns nil unless that is shorter than the default: a longer
+// one must not apply between clusters, where load balancers drop idle connections.
+func Shortened(cluster []byte) []byte {
+	c := &clusterv3.Cluster{}
+	if proto.Unmarshal(cluster, c) != nil || Limit(c.GetUpstreamConnectionOptions().GetTcpKeepalive()) >= Default {
+		return nil
+	}
+	only := &clusterv3.Cluster{UpstreamConnectionOptions: c.UpstreamConnectionOptions}
+	encoded, _ := proto.MarshalOptions{Deterministic: true}.Marshal(only) // what was decoded can be encoded
+	return encoded
+}
