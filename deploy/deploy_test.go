@@ -97,13 +97,15 @@ func TestAlerts(t *testing.T) {
 	}
 	m := newMetrics(t)
 	recorded := map[string]bool{}
+	var definitions []string
 	for _, group := range rules.Groups {
 		for _, rule := range group.Rules {
-			if m.check(t, rule.Expr, recorded) && len(m.ask(t, rule.Expr)) == 0 {
+			if m.check(t, rule.Expr, recorded) && len(m.ask(t, strings.NewReplacer(definitions...).Replace(rule.Expr))) == 0 {
 				t.Errorf("%s%s: calls that fail and get lost give nothing", rule.Record, rule.Alert)
 			}
 			if rule.Alert == "" {
 				recorded[rule.Record] = true
+				definitions = append(definitions, rule.Record, "("+rule.Expr+")")
 				continue
 			}
 			if want := "docs/reference/alerts.md#" + strings.ToLower(rule.Alert); rule.Annotations["runbook"] != want || !strings.Contains(string(page), "\n## "+rule.Alert+"\n") {

@@ -29,9 +29,11 @@ import (
 // ownPage is what a control plane tells of itself: controlplane/metric compares it with what it really says.
 const ownPage = "../controlplane/metric/testdata/busy.prom"
 
-// kubernetesPage has the metrics in alerts that only a control plane on Kubernetes reports.
+// kubernetesPage has the metrics in alerts that only a control plane on Kubernetes, or a proxy, reports.
 const kubernetesPage = `# TYPE isthmus_reconcile_failing_objects gauge
 isthmus_reconcile_failing_objects{cluster="east",controller="gateways"} 0
+# TYPE isthmus_agent_connected gauge
+isthmus_agent_connected 1
 `
 
 // metrics are those of a control plane: what it has counted of calls, and its own.
@@ -92,6 +94,9 @@ func called(store *telemetry.Store, at time.Time) {
 			store.Add(at, "east", s, traffic.Counts{Attempts: 11})
 			s.Reporter, s.Denial = traffic.Destination, denial.Cause{Reason: denial.Authorization, Policy: "shop/closed"}
 			store.Add(at, "west", s, traffic.Counts{Denied: 5})
+		} else {
+			s.Reporter, s.Flags = traffic.Source, "UF,URX"
+			store.Add(at, "east", s, traffic.Counts{Opened: 1, Closed: 1})
 		}
 	}
 }

@@ -131,6 +131,9 @@ func watched(e parser.Expr) parser.Expr {
 			return watched(e.LHS)
 		}
 		e.LHS, e.RHS = watched(e.LHS), watched(e.RHS)
+		if e.Op == parser.LUNLESS && !strings.Contains(e.LHS.String(), "isthmus_denied_total") {
+			return e.LHS // the others subtract everything while a control plane runs and bytes flow
+		}
 	}
 	return e
 }

@@ -31,6 +31,40 @@ groups:
       description: "The error rate is above 5% over both the last hour and the last 5 minutes."
       runbook: docs/reference/alerts.md#isthmuscallsfail
 
+  # TCP connections that reached no server. Destinations that the mesh does not know are no service.
+  - record: client:isthmus_connect_failed:ratio_rate2m
+    expr: |
+      sum by (source_cluster, source_workload_namespace, source_workload, destination_service, destination_service_namespace, destination_service_name) (
+        rate(istio_tcp_connections_closed_total{reporter="source",response_flags=~".*(NR|NC|UH|UO|URX).*",destination_service_name!~"PassthroughCluster|BlackHoleCluster|unknown"}[2m])
+      )
+      / sum by (source_cluster, source_workload_namespace, source_workload, destination_service, destination_service_namespace, destination_service_name) (
+        rate(istio_tcp_connections_closed_total{reporter="source"}[2m])
+      )
+
+  # During a rollout, clients redial one member of a replica set while their sessions with the others carry data.
+  - alert: IsthmusConnectionsFail
+    expr: |
+      max by (destination_service_namespace, destination_service_name) (
+        client:isthmus_connect_failed:ratio_rate2m > 0.05
+        unless on (source_cluster, source_workload_namespace, source_workload, destination_service, destination_service_namespace, destination_service_name)
+          rate(istio_tcp_sent_bytes_total{reporter="source"}[2m]) > 0
+      )
+    for: 3m
+    labels: {severity: critical}
+    annotations:
+      summary: "{{ $value | humanizePercentage }} of a client's TCP connections to {{ $labels.destination_service_namespace }}/{{ $labels.destination_service_name }} are failing"
+      description: "The connections reach no server, and the client receives no data from the service."
+      runbook: docs/reference/alerts.md#isthmusconnectionsfail
+
+  - alert: IsthmusConnectionsDegraded
+    expr: max by (destination_service_namespace, destination_service_name) (client:isthmus_connect_failed:ratio_rate2m) > 0.05
+    for: 15m
+    labels: {severity: warning}
+    annotations:
+      summary: "TCP connections to {{ $labels.destination_service_namespace }}/{{ $labels.destination_service_name }} have been failing for 15 minutes"
+      description: "More than 5% of a client's connections reach no server. Its other sessions may still work."
+      runbook: docs/reference/alerts.md#isthmusconnectionsdegraded
+
   # Denials are not errors, so IsthmusCallsFail ignores them. The alert also fires if no call is served at all.
   - alert: IsthmusCallsDenied
     expr: |
@@ -70,6 +104,31 @@ groups:
       summary: "Service {{ $labels.namespace }}/{{ $labels.service }} has no ready endpoints in cluster {{ $labels.cluster }}"
       description: "Requests fail unless they can fail over to another cluster that exports the service."
       runbook: docs/reference/alerts.md#isthmusnoendpoint
+
+- name: isthmus-control-plane
+  rules:
+  # Only a leader has this metric. The first term finds one missing cluster among several, for six hours.
+  # The second needs no history, and is silent where Isthmus is not installed.
+  - alert: IsthmusControlPlaneDown
+    expr: |
+      (max by (cluster) (max_over_time(isthmus_build_info{cluster!=""}[6h])) unless max by (cluster) (isthmus_build_info))
+      or on () (absent(isthmus_build_info) and on () isthmus_agent_connected)
+    for: 2m
+    labels: {severity: critical}
+    annotations:
+      summary: "No control plane leader reports metrics{{ with $labels.cluster }} for cluster {{ . }}{{ end }}"
+      description: "Pods with sidecars cannot start, and proxies get no new endpoints, configuration or certificates."
+      runbook: docs/reference/alerts.md#isthmuscontrolplanedown
+
+  # One proxy must stay disconnected: in a rollout, different ones are for a moment each.
+  - alert: IsthmusProxiesDisconnected
+    expr: count by (cluster) (max_over_time(isthmus_agent_connected[2m]) == 0 and isthmus_agent_connected and isthmus_agent_connected offset 2m)
+    for: 1m
+    labels: {severity: critical}
+    annotations:
+      summary: "{{ $value }} proxies are disconnected from the control plane"
+      description: "They get no new endpoints, configuration or certificates."
+      runbook: docs/reference/alerts.md#isthmusproxiesdisconnected
 
 - name: isthmus-federation
   rules:

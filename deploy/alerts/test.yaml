@@ -208,3 +208,46 @@ tests:
   - eval_time: 30m
     expr: sum by (controller) (ALERTS{alertname="IsthmusKubernetesWritesFailing",alertstate="firing"})
     exp_samples: [{labels: '{controller="gateways"}', value: 1}]
+
+- name: db restarts and etcd rolls out for ten minutes; from minute 30 on, db is cut off and one member of etcd stays away
+  interval: 1m
+  input_series:
+  - {series: 'istio_tcp_connections_closed_total{reporter="source",destination_service_name="db",response_flags="UF,URX"}', values: 0x4 20x25 80+60x30}
+  - {series: 'istio_tcp_sent_bytes_total{reporter="source",destination_service_name="db",response_flags="-"}', values: 0+100x4 400 500+100x24 2900x30}
+  - {series: 'istio_tcp_connections_closed_total{reporter="source",destination_service_name="etcd",response_flags="UF,URX"}', values: 0+60x10 600x19 660+60x30}
+  - {series: 'istio_tcp_sent_bytes_total{reporter="source",destination_service_name="etcd",response_flags="-"}', values: 0+100x60}
+  - {series: 'istio_tcp_connections_closed_total{reporter="source",destination_service_name="retried",response_flags="UF"}', values: 0+60x60}
+  - {series: 'istio_tcp_connections_closed_total{reporter="source",destination_service_name="BlackHoleCluster",response_flags="UH"}', values: 0+60x60}
+  promql_expr_test:
+  - {eval_time: 30m, expr: 'max_over_time(ALERTS{alertname="IsthmusConnectionsFail",alertstate="firing"}[30m])', exp_samples: []}
+  - {eval_time: 30m, expr: 'max_over_time(ALERTS{alertname="IsthmusConnectionsDegraded",alertstate="firing"}[30m])', exp_samples: []}
+  - eval_time: 36m
+    expr: sum by (destination_service_name) (ALERTS{alertname="IsthmusConnectionsFail",alertstate="firing"})
+    exp_samples: [{labels: '{destination_service_name="db"}', value: 1}]
+  - eval_time: 50m
+    expr: sum by (destination_service_name) (ALERTS{alertname="IsthmusConnectionsDegraded",alertstate="firing"})
+    exp_samples: [{labels: '{destination_service_name="db"}', value: 1}, {labels: '{destination_service_name="etcd"}', value: 1}]
+
+- name: east joins, and its control plane and pods roll out; from minute 20 on it has no control plane, and from minute 60 on neither has west
+  interval: 1m
+  input_series:
+  - {series: 'isthmus_build_info{pod="old"}', values: 1 stale}
+  - {series: 'isthmus_build_info{cluster="east",pod="old"}', values: _ 1x3 stale}
+  - {series: 'isthmus_build_info{cluster="east",pod="new"}', values: _x6 1x13 stale}
+  - {series: 'isthmus_build_info{cluster="west"}', values: 1x59 stale}
+  - {series: 'isthmus_agent_connected{pod="a"}', values: 1x4 0 1x13 0x480}
+  - {series: 'isthmus_agent_connected{pod="b"}', values: _x6 0 stale}
+  - {series: 'isthmus_agent_connected{pod="c"}', values: _x7 0 1x30}
+  - {series: 'isthmus_agent_connected{pod="d"}', values: _x8 0 1x30}
+  promql_expr_test:
+  - {eval_time: 20m, expr: 'max_over_time(ALERTS{alertname="IsthmusControlPlaneDown",alertstate="firing"}[20m])', exp_samples: []}
+  - {eval_time: 20m, expr: 'max_over_time(ALERTS{alertname="IsthmusProxiesDisconnected",alertstate="firing"}[20m])', exp_samples: []}
+  - eval_time: 23m
+    expr: sum by (cluster) (ALERTS{alertname="IsthmusControlPlaneDown",alertstate="firing"})
+    exp_samples: [{labels: '{cluster="east"}', value: 1}]
+  - eval_time: 24m
+    expr: sum by (cluster) (ALERTS{alertname="IsthmusProxiesDisconnected",alertstate="firing"})
+    exp_samples: [{labels: '{}', value: 1}]
+  - eval_time: 8h
+    expr: sum by (cluster) (ALERTS{alertname="IsthmusControlPlaneDown",alertstate="firing"})
+    exp_samples: [{labels: '{}', value: 1}]

@@ -172,6 +172,9 @@ controlPlane:
   deregistrationDelay: 3s
   # The initial log level: debug, info, warn or error. `isthmus log` changes the leader's at run time.
   logLevel: info
+  # Create the headless Service isthmus-metrics, with `/metrics` on port 15014, and serve `/federate` and the query APIs on its
+  # port 15015 to clients with a certificate. See docs/reference/alerts.md.
+  metricsService: false
   # Require the Role isthmus-admin for commands that change membership, trust or credentials. If false, permission to port-forward to
   # the control plane is enough. Unset means true, except in clusters that joined their federation with 0.3.0 or earlier.
   # See docs/security.md#admin-permission and docs/security.md#defaults-of-upgraded-clusters.

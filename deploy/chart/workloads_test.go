@@ -179,6 +179,12 @@ gateway:
 			"Deployment/isthmus-webhook spec.strategy": "maxSurge:0",
 			"Service/isthmus-webhook spec.selector":    "component:webhook",
 		}},
+		{"a Service for metrics", "{controlPlane: {metricsService: true}, networkPolicy: {enabled: true}}", map[string]string{
+			"Service/isthmus-metrics spec":                      "clusterIP:None",
+			"Service/isthmus-metrics spec.ports.1":              "port:15015",
+			controlPlanePod + "containers.0.args":               "--observe-listen=0.0.0.0:15015",
+			"NetworkPolicy/isthmus-controlplane spec.ingress.4": "port:15015",
+		}},
 		{"monitoring and network policies", `
 podMonitor: {enabled: true, labels: {release: prometheus}, interval: 30s}
 networkPolicy: {enabled: true, metricsFrom: [{namespaceSelector: {matchLabels: {team: monitoring}}}]}`, map[string]string{

@@ -18,6 +18,8 @@ var portTables = []struct {
 		{"15012", "sidecars, gateways and edge proxies", "xDS, certificates and telemetry, over TLS. The Services are `isthmus-controlplane` and `isthmus-machines`."},
 		{"15013", "east-west gateways", "Control plane traffic from other clusters. Only the leader listens."},
 		{"15014", "kubelet, Prometheus", "Readiness probe, `/ready`, and the control plane's own metrics, `/metrics`."},
+		{"15015", "Prometheus and Grafana, with a credential",
+			"With `controlPlane.metricsService`, `/federate` and the query APIs, over mTLS. Only the leader listens."},
 		{"15016", "the CLI, with an admin credential", "Admin API and query APIs, over mTLS. Only for [remote administration](../operations/remote-administration.md)."},
 		{"10250", "API server", "Sidecar injection and validation webhooks; `controlPlane.webhook.port` changes it. The Service `isthmus-webhook` exposes it as port 443."},
 		{"15017", "API server", "The webhooks of a control plane that runs without `--webhook-listen`, which the chart always sets."},

@@ -27,6 +27,7 @@ controlPlane.deregistrationDelay: {"default":"3s","type":"string"}
 controlPlane.env: {"default":[],"type":"array"}
 controlPlane.hostNetwork: {"default":false,"type":"boolean"}
 controlPlane.logLevel: {"default":"info","type":"string"}
+controlPlane.metricsService: {"default":false,"type":"boolean"}
 controlPlane.nodeSelector: {"default":{},"ofStrings":true,"type":"object"}
 controlPlane.podAnnotations: {"default":{},"ofStrings":true,"type":"object"}
 controlPlane.podDisruptionBudget.enabled: {"default":true,"type":"boolean"}

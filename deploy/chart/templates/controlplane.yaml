@@ -4,7 +4,7 @@
 {{- $hostNetwork := .Values.controlPlane.hostNetwork }}
 {{- $delay := include "isthmus.seconds" (list "controlPlane.deregistrationDelay" .Values.controlPlane.deregistrationDelay "3s") | int }}
 {{- $webhookPort := .Values.controlPlane.webhook.port | default (ternary 9443 10250 $hostNetwork) | int }}
-{{- if has $webhookPort (list 15004 15005 15011 15012 15013 15014) }}
+{{- if or (has $webhookPort (list 15004 15005 15011 15012 15013 15014)) (and .Values.controlPlane.metricsService (eq $webhookPort 15015)) }}
 {{- fail (printf "controlPlane.webhook.port is %d, which the control plane uses for something else: choose another port" $webhookPort) }}
 {{- else if and $hostNetwork (has $webhookPort (list 10248 10249 10250 10256)) }}
 {{- fail (printf "controlPlane.webhook.port is %d, which the kubelet or kube-proxy uses: with controlPlane.hostNetwork, choose another port, such as 9443" $webhookPort) }}
@@ -31,6 +31,22 @@ spec:
   selector: {{ include "isthmus.selector" (dict "name" (ternary "webhook" "controlplane" $hostNetwork)) }}
   ports:
   - {name: https-webhook, port: 443, targetPort: webhook}
+{{- if .Values.controlPlane.metricsService }}
+---
+# Headless, because Prometheus must scrape each replica, and only the leader serves port 15015.
+apiVersion: v1
+kind: Service
+metadata:
+  name: isthmus-metrics
+  namespace: {{ .Release.Namespace }}
+  labels: {{- include "isthmus.labels" (dict "root" . "name" "controlplane") | nindent 4 }}
+spec:
+  clusterIP: None
+  selector: {{ include "isthmus.selector" (dict "name" "controlplane") }}
+  ports:
+  - {name: http-metrics, port: 15014, targetPort: 15014}
+  - {name: https-observe, port: 15015, targetPort: 15015}
+{{- end }}
 {{- /*
 The leader trusts whoever reaches its loopback ports, so it must never share a node's network. With hostNetwork, a second
 Deployment of the same program serves the webhooks there, and takes no part in the election.
@@ -124,6 +140,9 @@ spec:
         {{- end }}
         {{- if and .Values.dashboard.enabled .Values.dashboard.externalURL }}
         - {{ print "--dashboard-url=" .Values.dashboard.externalURL | quote }}
+        {{- end }}
+        {{- if and .Values.controlPlane.metricsService (not $onHost) }}
+        - --observe-listen=0.0.0.0:15015
         {{- end }}
         - --log-level={{ .Values.controlPlane.logLevel }}
         {{- if or .Values.controlPlane.requireAdminPermission .Values.dashboard.enabled }}

@@ -6,6 +6,7 @@
 {{- $allowed := dict
   "controlplane" (dict "15011" $replicas "15012" (list) "webhook" (list) "15013" $gateways "15014" $metricsFrom)
   "gateway" (dict "15443" (list) "15020" $metricsFrom) }}
+{{- if .Values.controlPlane.metricsService }}{{ $_ := set $allowed.controlplane "15015" $metricsFrom }}{{ end }}
 {{- range list "ingress" "egress" }}
   {{- if (index $.Values .).enabled }}{{ $_ := set $allowed (print . "gateway") (dict "15020" $metricsFrom) }}{{ end }}
 {{- end }}
