@@ -57,7 +57,7 @@ func (a *analysis) access(said *rule.Access) {
 	if len(said.Issuers) > 0 {
 		a.jwtPorts(said, s)
 	}
-	if len(said.Issuers) > 0 || len(said.Limits) > 0 {
+	if copiesClaims(said) || len(said.Limits) > 0 {
 		a.needsHTTP(said, s)
 	}
 	if said.Effect != "" {

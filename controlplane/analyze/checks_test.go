@@ -221,7 +221,7 @@ func TestPoliciesAndPortProtocols(t *testing.T) {
 		{"a CUSTOM policy on a TCP port", with(tcp) + custom, one("warning ISM0243 a"), ""},
 		{"a CUSTOM policy without detection", noDetection + with(undeclared) + custom, one("warning ISM0243 a"), ""},
 		{"a CUSTOM policy limited to the HTTP port", with(http+", "+tcp) + policy("action: CUSTOM, provider: {name: opa}, rules: [{to: [{operation: {ports: ['8080']}}]}]"), nil, ""},
-		{"JWTs on an undeclared port", with(undeclared) + jwt(""), one("info ISM0226 a"), "not HTTP are denied"},
+		{"JWTs on an undeclared port", with(undeclared) + jwt(""), nil, ""},
 		{"a rate limit on an undeclared port", with(undeclared) + "---\n{apiVersion: isthmus.dev/v1alpha1, kind: RateLimit, metadata: {name: a, namespace: shop}, " +
 			"spec: {limits: [{requests: 1, unit: HOUR}]}}\n", one("info ISM0226 a"), "not HTTP are denied"},
 		{"claims in headers close it", with(undeclared) + jwt(", outputClaimToHeaders: [{header: x-a, claim: sub}]"), one("info ISM0226 a"), "forge"},

@@ -207,7 +207,11 @@ func (a *analysis) jwtPorts(policy *rule.Access, s *selection) {
 	}
 }
 
-// needsHTTP finds the undeclared ports that JWT rules or rate limits close to other protocols.
+func copiesClaims(policy *rule.Access) bool {
+	return slices.ContainsFunc(policy.Issuers, func(i rule.Issuer) bool { return i.SetsHeaders })
+}
+
+// needsHTTP finds the undeclared ports that claims in headers or rate limits close to other protocols.
 func (a *analysis) needsHTTP(policy *rule.Access, s *selection) {
 	ports := a.portSummary(s).detected.list(func(uint32) bool { return true })
 	a.closedToTCP(policy, ports, "connections that are not HTTP are denied, because they could skip the policy or forge headers")
@@ -221,9 +225,8 @@ func (a *analysis) forgeableHeaders(s *mesh.Service) {
 			ports = append(ports, fmt.Sprint(p.Number))
 		}
 	}
-	verifiesJWT := func(policy *rule.Access) bool { return len(policy.Issuers) > 0 }
 	unguarded := func(w *mesh.Workload) bool {
-		return !w.Bare && !w.Ingress && !slices.ContainsFunc(a.authentication(w).Said, verifiesJWT)
+		return !w.Bare && !w.Ingress && !slices.ContainsFunc(a.authentication(w).Said, copiesClaims)
 	}
 	backends := a.snapshot.Backends.At(s.Name)
 	if len(ports) == 0 || backends == nil || !slices.ContainsFunc(backends.Instances, unguarded) {

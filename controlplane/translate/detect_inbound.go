@@ -13,6 +13,7 @@ import (
 	statev3 "github.com/envoyproxy/go-control-plane/envoy/extensions/filters/network/set_filter_state/v3"
 	networkv3 "github.com/envoyproxy/go-control-plane/envoy/extensions/matching/common_inputs/network/v3"
 
+	"isthmus.dev/isthmus/controlplane/internal/edgeproxy"
 	"isthmus.dev/isthmus/mesh"
 	"isthmus.dev/isthmus/mesh/traffic"
 	"isthmus.dev/isthmus/rule"
@@ -30,15 +31,15 @@ type httpGuard struct {
 	applies bool
 	// waits is set if the port is known to be meant for HTTP.
 	waits bool
-	// closes is set if opaque bytes are denied. JWT rules, rate limits and HTTP filters have no meaning for a connection, and the application
-	// may accept as a request what Envoy does not.
+	// closes is set if opaque bytes are denied. Claims in headers, rate limits and HTTP filters have no meaning for a connection,
+	// and the application may accept as a request what Envoy does not.
 	closes bool
 }
 
 func httpGuardAt(g rule.Guard, at place) httpGuard {
 	var out httpGuard
 	for _, a := range g.Said {
-		if len(a.Limits) > 0 || len(a.Issuers) > 0 || a.Extension.Guards(false) {
+		if len(a.Limits) > 0 || slices.ContainsFunc(a.Issuers, func(i rule.Issuer) bool { return i.SetsHeaders }) || a.Extension.Guards(false) {
 			return httpGuard{applies: true, waits: true, closes: true}
 		}
 		for i := range a.Rules {
@@ -66,7 +67,15 @@ func (h httpGuard) timeout(settings rule.Protocols) time.Duration {
 
 // inspects reports whether the port's opaque connections go through an internal listener.
 func (p *appPort) inspects(g rule.Guard, at place) bool {
-	return p.detects && !p.declares(mesh.TCP) && !g.Protocols.NoDetection && httpGuardAt(g, at).applies
+	return p.detects && !p.declares(mesh.TCP) && !g.Protocols.NoDetection && (httpGuardAt(g, at).applies || p.hidesTokens(g))
+}
+
+// hidesTokens reports whether ordinary requests, whose JWTs must be verified, arrive as opaque connections. Neither edge proxies
+// nor the sidecars of a headless Service's clients detect HTTP.
+func (p *appPort) hidesTokens(g rule.Guard) bool {
+	return len(g.Issuers()) > 0 && slices.ContainsFunc(p.detected, func(s *mesh.Service) bool {
+		return s.Headless || s.Export != nil && edgeproxy.Admitted(s.Export, edgeproxy.Denied(g, p.number))
+	})
 }
 
 // xfccKey is the filter state with the value for x-forwarded-client-cert, which the internal listener cannot compute.
@@ -132,6 +141,7 @@ func (in *inbound) addInside(port uint32, l *listenerv3.Listener) {
 func (in *inbound) inspectPort(p *appPort, c callers) {
 	at := in.at(p.number)
 	guard, host := httpGuardAt(in.guard, at), mesh.Host(ofDetectedService)
+	guard.applies = true // if only to tokens
 	m := in.plaintextManager(p, inspected(askedFor(mesh.HTTP, host)), InsideName(p.number))
 	m.ForwardClientCertDetails = hcmv3.HttpConnectionManager_ALWAYS_FORWARD_ONLY
 	m.EarlyHeaderMutationExtensions = sanitize(slices.Concat(fromApplication(in.guard.Protocols), setHeader(keptVersionHeader, versionFromClient),
@@ -145,7 +155,7 @@ func (in *inbound) inspectPort(p *appPort, c callers) {
 	switch {
 	case guard.closes || passes(in.guard, at, anyIdentity) == never:
 		in.inspector(p.number, untilFirstBytes, managed(m), tcp, take(closedChain))
-	case identityDecides(in.guard, at) && !in.guard.AsksSNI():
+	case identityDecides(in.guard, at) && !in.guard.AsksSNI() && !p.hidesTokens(in.guard):
 		// A client that may open a TCP connection may also send any request. It needs no inspector, which would discard the
 		// bytes of one that closes at once. The other clients may only send requests.
 		l := insideListener(p.number, managed(m), tcp)

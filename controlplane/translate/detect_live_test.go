@@ -202,6 +202,49 @@ func TestLateRequestsDoNotEscapeJWTValidation(t *testing.T) {
 	}
 }
 
+func TestJWTRuleWithoutHeadersLeavesOtherProtocolsAlone(t *testing.T) {
+	const greeting, unauthorized = "hello from east-0", "HTTP/1.1 401 Unauthorized"
+	jwt := security("RequestAuthentication", "shop", "jwt",
+		fmt.Sprintf("{jwtRules: [{issuer: login, jwks: '%s'}]}", issuer.Keys(issuer.New(t, "a"))))
+	policy := func(spec string) string { return security("AuthorizationPolicy", "shop", "token", spec) }
+	for name, c := range map[string]struct {
+		policy, want       string
+		headless, exported bool
+	}{
+		"alone":    {want: greeting},
+		"headless": {want: greeting, headless: true},
+		"exported": {want: greeting, exported: true},
+		"ALLOW":    {want: "closed", policy: policy("{rules: [{from: [{source: {requestPrincipals: ['*']}}]}]}")},
+		"DENY":     {want: "closed", policy: policy("{action: DENY, rules: [{from: [{source: {notRequestPrincipals: ['*']}}]}]}")},
+	} {
+		t.Run(name, func(t *testing.T) {
+			l := newLab(t)
+			east := l.undeclared("east", permissive+jwt+c.policy, l.podIP(1))
+			east.Config.Services[reviews].Headless = c.headless
+			if !c.exported {
+				east.Config.Services[reviews].Export = nil
+			}
+			l.server(east, 0)
+			plaintext := func() net.Conn { return dialTCP(t, fmt.Sprintf("%s:%d", l.podIP(1), detectPort)) }
+			expect := func(what string, conn net.Conn, send, want string) {
+				if got := firstLine(conn, send); got != want {
+					t.Errorf("%s: got %q, want %q", what, got, want)
+				}
+			}
+			expect("plaintext bytes", plaintext(), notHTTP, c.want)
+			expect("bytes over mTLS", l.opaqueMTLS(plaintext(), "caller"), notHTTP, c.want)
+			if c.want == greeting {
+				expect("a silent client", l.opaqueMTLS(plaintext(), "caller"), "", greeting)
+			}
+			if name == "alone" {
+				expect("a bad token", l.opaqueMTLS(plaintext(), "caller", "isthmus", "http/1.1"), forbidden, unauthorized)
+			} else {
+				expect("a bad token that no client's proxy has seen", l.opaqueMTLS(plaintext(), "caller"), forbidden, unauthorized)
+			}
+		})
+	}
+}
+
 // During an upgrade a client's sidecar can get its new configuration before the server's does.
 func TestDetectedRequestsReachASidecarThatTreatsThePortAsTCP(t *testing.T) {
 	parallel(t)

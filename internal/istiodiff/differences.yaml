@@ -189,7 +189,7 @@
   - {check: hiddenBySidecar}
 - id: policy-closes-undeclared-port
   effect: may-break
-  text: On the workloads that a RequestAuthentication selects, ports that declare no protocol accept only HTTP.
+  text: If a RequestAuthentication copies claims or the payload into headers, its workloads' ports that declare no protocol accept only HTTP.
   reason: A request that is not recognized as HTTP could otherwise carry forged claim headers.
   fix: declare the protocol of each port, by appProtocol or by its name
   see: protocols.md#policies-on-undeclared-ports

@@ -157,7 +157,9 @@ func (s *Scenario) render(r Rule) []Object {
 			"selector": selector, "mtls": when(r.Port == 0, mode), "portLevelMtls": when(r.Port != 0, obj{strconv.Itoa(r.Port): mode}),
 		})
 	case RequestAuthentication:
-		return one(security, obj{"selector": selector, "jwtRules": list(obj{"issuer": issuer, "jwks": jwks()})})
+		// Only a rule that copies claims holds for late requests too. No token has this one, so requests stay unchanged.
+		copied := list(obj{"header": "x-team", "claim": "team"})
+		return one(security, obj{"selector": selector, "jwtRules": list(obj{"issuer": issuer, "jwks": jwks(), "outputClaimToHeaders": copied})})
 	case RateLimit:
 		limit := obj{"requests": 100000, "per": list(obj{"header": UserHeader})}
 		if r.Tight {

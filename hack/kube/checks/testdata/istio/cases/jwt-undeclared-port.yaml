@@ -1,4 +1,4 @@
-about: A RequestAuthentication and ports that declare no protocol.
+about: A RequestAuthentication that sets a header, and ports that declare no protocol.
 calls:
 - client http://web:8081/ jwt=$forged
 - client tcp://web:7002 differs=policy-closes-undeclared-port
@@ -6,4 +6,4 @@ calls:
 apiVersion: security.istio.io/v1
 kind: RequestAuthentication
 metadata: {name: jwt-undeclared-port, namespace: shop}
-spec: {selector: {matchLabels: {app: web}}, jwtRules: [{issuer: login, jwks: '$jwks'}]}
+spec: {selector: {matchLabels: {app: web}}, jwtRules: [{issuer: login, jwks: '$jwks', outputPayloadToHeader: x-payload}]}
