@@ -132,5 +132,11 @@ func (o *Outside) Sees(namespace string) bool {
 
 // OnLoopback reports whether an endpoint is in the pod of the proxy that connects to it. o may be nil.
 func (o *Outside) OnLoopback() bool {
-	return o != nil && slices.ContainsFunc(o.Endpoints, func(e Endpoint) bool { return e.Address == "127.0.0.1" })
+	return o != nil && slices.ContainsFunc(o.Endpoints, func(e Endpoint) bool {
+		switch e.Address { // Envoy resolves these names without the agent, by /etc/hosts or RFC 6761
+		case "127.0.0.1", "localhost.localdomain", "localhost4.localdomain4":
+			return true
+		}
+		return strings.HasSuffix(e.Address, ".localhost")
+	})
 }

@@ -357,6 +357,7 @@ func (o *options) nameServer(address string) (*dns.Server, error) {
 	usual := netip.MustParseAddrPort(address)
 	address = netip.AddrPortFrom(usual.Addr(), usual.Port()+o.agent.PortOffset).String()
 	config := dns.Config{Address: address, Namespace: o.agent.Namespace, Kubernetes: o.kubernetes != "", Log: levels.Of(o.agent.Log, "agent_dns")}
+	config.NoLoopback = usual.String() == mesh.ResolverAddress // or a route could lead Envoy to its own loopback interface
 	if resolver, err := wire.ClientConfigFromFile(resolvConf); err == nil {
 		config.Search = resolver.Search
 	}

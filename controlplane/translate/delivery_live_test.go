@@ -181,3 +181,16 @@ func TestAuthorizerOnLoopback(t *testing.T) {
 		t.Errorf("a route to the gateway's loopback: status %d, want 503", got)
 	}
 }
+
+// Envoy resolves such a name itself, so the agent's resolver cannot remove the address.
+func TestNoRouteToALocalhostName(t *testing.T) {
+	parallel(t)
+	l, gateway := newLab(t), freePort(t)
+	port := netip.MustParseAddrPort(serveHTTP(t, &http.Server{Handler: http.NotFoundHandler(), ReadHeaderTimeout: time.Minute})).Port()
+	l.door(l.echoScene(t, shopObject("ServiceEntry", "home, namespace: "+mesh.SystemNamespace, fmt.Sprintf(
+		"{hosts: [home.test], resolution: DNS, endpoints: [{address: app.localhost}], ports: [{name: http, number: %d}]}", port))+
+		plainSite(gateway, "{route: [{destination: {host: home.test}}]}"), "home.test"), nil)
+	if got, _ := fetchHeaders(t, loopback(gateway), "GET /", "a.test"); got != http.StatusServiceUnavailable {
+		t.Errorf("status %d, want 503", got)
+	}
+}

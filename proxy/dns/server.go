@@ -64,6 +64,8 @@ type Config struct {
 	// MaxForwards bounds the questions to upstreams under way at once; those beyond it get SERVFAIL at once, so that
 	// an upstream that hangs cannot keep the mesh's own names from being answered. 0: DefaultMaxForwards.
 	MaxForwards int
+	// NoLoopback removes the addresses that lead to this host from the upstreams' answers.
+	NoLoopback bool
 	// Log is told what an operator acts on; nil discards.
 	Log *slog.Logger
 }
@@ -376,6 +378,9 @@ func (s *Server) forward(ctx context.Context, query, fallback *wire.Msg, udp boo
 		reply.Extra = slices.DeleteFunc(reply.Extra, func(r wire.RR) bool {
 			return isAddress(r) && s.table.Load().isEntry(wire.CanonicalName(r.Header().Name))
 		})
+		if s.config.NoLoopback {
+			reply.Answer = slices.DeleteFunc(reply.Answer, leadsToLoopback)
+		}
 		switch reply.Rcode {
 		case wire.RcodeServerFailure, wire.RcodeRefused, wire.RcodeNotImplemented:
 			last = reply
@@ -384,6 +389,18 @@ func (s *Server) forward(ctx context.Context, query, fallback *wire.Msg, udp boo
 		}
 	}
 	return last
+}
+
+// leadsToLoopback includes the unspecified address, which Linux connects to loopback.
+func leadsToLoopback(r wire.RR) bool {
+	var ip net.IP
+	switch r := r.(type) {
+	case *wire.A:
+		ip = r.A
+	case *wire.AAAA:
+		ip = r.AAAA
+	}
+	return ip.IsLoopback() || ip.IsUnspecified()
 }
 
 // ask puts question to one upstream, for at most the client's timeout and not beyond ctx.

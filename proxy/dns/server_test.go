@@ -58,7 +58,7 @@ func lookup(t *testing.T, s *Server, network string, query *wire.Msg) *wire.Msg 
 }
 
 // upstream answers every question with the address 192.0.2.1, and counts them. A name that begins with "big" gets
-// many addresses, one that begins with "hang" none until the test ends.
+// many addresses, one that begins with "hang" none until the test ends. ADDRESS.test also gets that address.
 func upstream(t *testing.T) (netip.AddrPort, *atomic.Int64) {
 	t.Helper()
 	asked := new(atomic.Int64)
@@ -81,6 +81,9 @@ func upstream(t *testing.T) (netip.AddrPort, *atomic.Int64) {
 				Hdr: wire.RR_Header{Name: name, Rrtype: wire.TypeA, Class: wire.ClassINET, Ttl: 5},
 				A:   net.IPv4(192, 0, 2, byte(i+1)),
 			})
+		}
+		if ip := net.ParseIP(strings.TrimSuffix(name, ".test.")); ip != nil {
+			reply.Answer = append(reply.Answer, &wire.A{Hdr: *reply.Answer[0].Header(), A: ip})
 		}
 		if _, udp := w.RemoteAddr().(*net.UDPAddr); udp {
 			size := wire.MinMsgSize
@@ -374,5 +377,18 @@ func TestUnusableNamesAreTold(t *testing.T) {
 	s.SetTable(map[string]netip.Addr{"a..b": netip.MustParseAddr("1.2.3.4")})
 	if !strings.Contains(log.String(), "a..b") {
 		t.Errorf("log %q", log.String())
+	}
+}
+
+func TestEnvoysResolverOmitsLoopback(t *testing.T) {
+	at, _ := upstream(t)
+	envoys := start(t, Config{Upstreams: []netip.AddrPort{at}, NoLoopback: true}, true)
+	applications := start(t, Config{Upstreams: []netip.AddrPort{at}}, true)
+	for address, forEnvoy := range map[string]int{"127.0.0.1": 1, "127.8.9.1": 1, "0.0.0.0": 1, "169.254.1.1": 2, "10.0.0.1": 2} {
+		for server, want := range map[*Server]int{envoys: forEnvoy, applications: 2} {
+			if got := lookup(t, server, "udp", new(wire.Msg).SetQuestion(address+".test.", wire.TypeA)).Answer; len(got) != want {
+				t.Errorf("%s, for Envoy %t: got %v, want %d addresses", address, server == envoys, got, want)
+			}
+		}
 	}
 }
