@@ -360,10 +360,10 @@
 - id: headless-headers
   effect: depends
   text: >-
-    At a headless Service's pod, a request from a sidecar has x-forwarded-proto: https, unless the client sets that header. On a
-    port that declares no protocol it gets no headers of the mesh, unless a policy allows only HTTP.
-  reason: Only the server's sidecar reads the request, and it sees TLS.
-  fix: use a Service that has a cluster IP
+    At a headless Service's pod, a request to a port that declares no protocol gets no headers of the mesh, unless a policy needs
+    to read it.
+  reason: Neither sidecar reads the request.
+  fix: declare the port's protocol, or use a Service that has a cluster IP
   signs:
   - {kind: Service, field: spec.clusterIP, value: ^None$}
 - id: retries

@@ -25,6 +25,8 @@ import (
 
 	"isthmus.dev/isthmus/api/workload"
 	"isthmus.dev/isthmus/mesh"
+	"isthmus.dev/isthmus/proxy/internal/proxytest"
+	"isthmus.dev/isthmus/proxy/internal/xdsproxy"
 	"isthmus.dev/isthmus/proxy/redirect"
 	"isthmus.dev/isthmus/rule/resilience"
 	"isthmus.dev/isthmus/test/meshtest"
@@ -62,6 +64,7 @@ func TestRewritesUnderstandTheTranslator(t *testing.T) {
 		{"dualstack removes a gateway without a route", removesUnroutedGateway},
 		{"gatewayports splits the listener", splitsGateway},
 		{"attempts do not follow the addresses", fixesAttempts},
+		{"scheme finds the inbound mTLS chains", defaultsScheme},
 		{"parking finds the tunnels", findsTunnels},
 		{"keepalive stays as it was opened", holdsKeepalive},
 		{"gatewaysecrets withholds a certificate without a key", withholdsKeyless},
@@ -92,6 +95,15 @@ func fixesAttempts(t *testing.T, s *sidecar) {
 	}
 	if !slices.Equal(slices.Compact(attempts), []uint32{3}) {
 		t.Errorf("the listeners for other members make %v attempts, want 3 each", attempts)
+	}
+}
+
+func defaultsScheme(t *testing.T, s *sidecar) {
+	server := proxytest.Must(s.east.Connect(t.Context(), meshtest.ProxyConfig{Namespace: "shop", Instance: "reviews-1"}))(t)
+	sent := server.Wait("an inbound route", func(state xds.State) bool { return len(of(state, xds.RouteType, "inbound|")) > 0 })
+	r, _ := s.serve(t, xdsproxy.Config{Kind: mesh.Sidecar}, sent).Get(xds.ListenerType, mesh.InboundListener)
+	if !slices.ContainsFunc(within[*corev3.HeaderValue](r), func(h *corev3.HeaderValue) bool { return h.Key == "x-forwarded-proto" }) {
+		t.Error("the inbound listener has no default for x-forwarded-proto")
 	}
 }
 

@@ -47,6 +47,8 @@ func (p *publisher) rewrites() []namedRewrite {
 		{"gatewayports", splitGateway(p.cfg.Kind)},
 		// Keeps the listener for a member unchanged when that gains an address.
 		{"attempts", steps{{Each: rewrite.Funcs{xds.ListenerType: fixAttempts}}}},
+		// Keeps mesh mTLS from making a request look like HTTPS.
+		{"scheme", steps{{Each: rewrite.Funcs{xds.ListenerType: rewrite.Try(defaultToHTTP)}}}},
 		// Opens a gateway's ports over IPv6, and removes gateway addresses without a route, so that Suspects does not probe them.
 		{"dualstack", p.cfg.Families},
 		// Leads a hub's parked connections to the agent.

@@ -1,6 +1,6 @@
 about: A policy by path applies on a headless Service.
 calls:
-- client http://members:8080/ differs=headless-headers
+- client http://members:8080/
 - client http://members:8080/admin
 - guest http://members.shop:8080/
 - client http://members:8081/admin

@@ -1,7 +1,7 @@
 about: A headless Service and its pod's name.
 calls:
-- client http://members:8080/ differs=headless-headers
-- client http://web-0.members:8080/ differs=headless-headers
+- client http://members:8080/
+- client http://web-0.members:8080/
 - client tcp://web-0.members:7000
 - client tcp://$web:7000
 - client http://members:8081/ differs=headless-headers
