@@ -58,7 +58,7 @@ func TestConnectionToHeadlessPodWaitsForItsChains(t *testing.T) {
 	}
 }
 
-func TestHeadlessServiceStaysWhileConnected(t *testing.T) {
+func TestHeadlessServiceStaysWhileIdle(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := newFixture(t)
 		f.peers[headlessPod.Addr()] = true
@@ -74,7 +74,7 @@ func TestHeadlessServiceStaysWhileConnected(t *testing.T) {
 			}
 			f.scan(time.Now())
 			f.hosts.expire(time.Now())
-			if _, dropped := f.Subscriptions(false); slices.Contains(dropped, hostAt(1)) == open {
+			if _, dropped := f.Subscriptions(false); slices.Contains(dropped, hostAt(1)) {
 				t.Errorf("connection open: %t; dropped %v", open, dropped)
 			}
 		}

@@ -16,7 +16,7 @@ import (
 )
 
 const (
-	// idleLimit is how long a host stays without a DNS query or a connection.
+	// idleLimit is how long a key without a host, or an edge proxy's import, stays without a DNS query or a connection.
 	idleLimit = time.Hour
 	// deletedLimit replaces idleLimit for a host that no longer exists.
 	deletedLimit = 10 * time.Minute
@@ -262,9 +262,12 @@ func (s *hostSet) release(e *entry, now time.Time) {
 	s.forget(e)
 }
 
-// expire releases the idle entries.
+// expire releases the idle entries that have no host. A host stays, because its next use may come while the control plane is down.
 func (s *hostSet) expire(now time.Time) {
 	for _, e := range s.entries {
+		if e.answer != nil && e.answer.host != "" || s.headless.byHost[e.key] != nil {
+			continue
+		}
 		deleted := e.existed && e.answer != nil && e.answer.host == ""
 		if idle := now.Sub(e.used); idle >= idleLimit || deleted && idle >= deletedLimit {
 			s.release(e, now)

@@ -151,12 +151,17 @@ func TestConnectionToHostNeverGetsOutboundPolicy(t *testing.T) {
 	})
 }
 
-func TestIdleHostsExpire(t *testing.T) {
+func TestOnlyKeysWithoutAHostExpire(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := newFixture(t)
 		for i := range 3 {
 			f.resolve(i)
 		}
+		const missing, cached = 3, 4
+		f.LoadHost(hostAt(missing))
+		f.Subscriptions(false)
+		f.put(xds.OnDemandType, hostAt(missing), &workload.OnDemand{})
+		f.describe(hostAt(cached), cached) // as after a restart
 		f.peers[addressAt(1)] = true
 		ctx, stop := context.WithCancel(t.Context())
 		defer stop()
@@ -166,11 +171,11 @@ func TestIdleHostsExpire(t *testing.T) {
 		f.LoadAddress(addressAt(2))
 		f.expect("within the hour", nil, nil)
 		pass(2 * time.Minute)
-		f.expect("no query and no connection", nil, []string{hostAt(0)})
+		f.expect("no query and no connection", nil, []string{hostAt(missing)})
 		f.Observe(f.state, Link{})
 		pass(2 * time.Hour)
 		f.expect("without a control plane", nil, nil)
-		if add, _ := f.Subscriptions(true); !slices.Equal(slices.Sorted(slices.Values(add)), []string{hostAt(1), hostAt(2)}) {
+		if add, _ := f.Subscriptions(true); !slices.Equal(slices.Sorted(slices.Values(add)), []string{hostAt(0), hostAt(1), hostAt(2)}) {
 			t.Errorf("a new stream subscribes to %q", add)
 		}
 	})
