@@ -3,6 +3,7 @@
 #
 #   after 0.2.0: gofmt, go vet and staticcheck on Go files, and oxlint on TypeScript files
 #   after 0.3.0: also golangci-lint, with the linters of .golangci.yml
+#   after 0.6.0: also hack/ifinit
 #
 # The Go tools analyze whole packages; findings in older files are dropped.
 #
@@ -15,6 +16,7 @@ cd "$(dirname "$0")/.."
 root=$(pwd -P)
 vetted_since=24c33dad
 strict_since=7f4d5442
+plain_since=21c53458
 quick=false
 [ "${1-}" != --quick ] || { quick=true && shift; }
 for path; do
@@ -76,6 +78,9 @@ hack/tools.sh golangci-lint
 export GOLANGCI_LINT_CACHE="$root/.cache/golangci-lint"
 analyze "$work/strict" "$root/.tools/golangci-lint" run --config "$root/.golangci.yml" --path-mode abs --show-stats=false \
 	--output.text.print-issued-lines=false --output.text.colors=false
+
+added "$plain_since" '*.go' >"$work/plain"
+go run ./hack/ifinit <"$work/plain" >>"$work/findings"
 
 cat "$work/findings" >&2
 [ $status -eq 0 ] && [ ! -s "$work/findings" ] || exit 1
