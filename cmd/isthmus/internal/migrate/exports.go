@@ -62,8 +62,8 @@ func (g *group) shareServices() {
 }
 
 func (g *group) noteDifferences() {
-	g.Differences = append(g.Differences, "A new Service of an exported namespace is exported too. A new namespace stays in its cluster "+
-		"until it has the same annotations and a grant.")
+	g.Differences = append(g.Differences, "A new Service of an exported namespace is exported too, unless exportTo restricts it. "+
+		"A new namespace stays in its cluster until it has the same annotations and a grant.")
 	if i := slices.IndexFunc(g.Services, func(s *SharedService) bool { return len(s.Clusters) > 1 }); i >= 0 {
 		s := g.Services[i]
 		g.Differences = append(g.Differences, "Clients prefer their own cluster and fail over to the others, where Istio balanced over all. "+
@@ -119,6 +119,12 @@ func (m *member) export(namespace string, objects []*object) (served []*object, 
 	var pending []string
 	for _, o := range served {
 		m.checkOwnAnnotations(o)
+		if m.exportTo(o).For(namespace) != nil && annotationsOf(o.fields)[settings.Export.Key] == "" { // the namespace's export skips it
+			annotate := func(change string) string {
+				return m.kubectl(namespace, "annotate", "service", o.name, settings.Export.Key+change)
+			}
+			m.exports.add(annotate("=true"), annotate("-"))
+		}
 		if !slices.ContainsFunc(list(m.find(config.KindServiceExport, namespace, o.name), "status.conditions"), func(c any) bool {
 			return text(c, "type") == "Ready" && text(c, "status") == "True"
 		}) {
@@ -178,15 +184,18 @@ func covers(pattern, host string) bool {
 	return pattern == host || wildcard && strings.HasSuffix(host, suffix)
 }
 
+func (m *member) exportTo(service *object) rule.ExportTo {
+	if own := annotationsOf(service.fields)["networking.istio.io/exportTo"]; own != "" {
+		return commaList(own)
+	}
+	return texts(list(m.first().written, "defaultServiceExportTo"))
+}
+
 // callers returns the clusters in which Istio's clients reach a Service through this cluster's east-west gateway.
 func (m *member) callers(service *object) []*member {
 	domain, _ := m.istioValue("global.proxy.clusterDomain").(string)
 	host := service.name + "." + service.namespace + ".svc." + cmp.Or(domain, string(m.input.ClusterDomain), defaultDomain)
-	exportTo := texts(list(m.first().written, "defaultServiceExportTo"))
-	if own := annotationsOf(service.fields)["networking.istio.io/exportTo"]; own != "" {
-		exportTo = commaList(own)
-	}
-	audience, passes := rule.ExportTo(exportTo).For(service.namespace), false
+	audience, passes := m.exportTo(service).For(service.namespace), false
 	for _, o := range m.crossings {
 		for _, server := range list(o.fields, "spec.servers") {
 			for _, pattern := range texts(list(server, "hosts")) {

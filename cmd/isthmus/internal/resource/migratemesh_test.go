@@ -123,6 +123,7 @@ func TestMigratePrintsTheCommandsOfAllClusters(t *testing.T) {
 		controlled("Deployment", "bank/db", `app: db, sidecar.istio.io/inject: "true"`, "", app, istioSidecar) +
 		serviceOf("bank/db", "db", "", "") + serviceOf("bank/headless", "db", "", "clusterIP: None") + serviceOf("bank/later", "none", "", "") +
 		serviceOf("bank/hidden", "db", "annotations: {networking.istio.io/exportTo: .}", "") +
+		serviceOf("bank/narrow", "db", "annotations: {networking.istio.io/exportTo: '.,istio-system'}", "") +
 		manifest("v1 Service", "bank/udp", "", "spec: {selector: {app: db}, ports: [{port: 53, protocol: UDP}]}") +
 		pod("bank/plain", "labels: {app: plain}", app) + serviceOf("bank/plain", "plain", "", "")
 	plan, _ := all.plan(t)
