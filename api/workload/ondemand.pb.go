@@ -40,7 +40,9 @@ type OnDemand struct {
 	// Set in the resource "/by-host" only, which exists while the mesh routes by Host and SNI. It is a byhost.Table in JSON.
 	ByHost []byte `protobuf:"bytes,7,opt,name=by_host,json=byHost,proto3" json:"by_host,omitempty"`
 	// Set in the resource "/headless" only. It is a hostindex.Headless in JSON.
-	Headless      []byte `protobuf:"bytes,8,opt,name=headless,proto3" json:"headless,omitempty"`
+	Headless []byte `protobuf:"bytes,8,opt,name=headless,proto3" json:"headless,omitempty"`
+	// Set in the resources "/reserve/N" only. Each element is the result of reserve.Pack.
+	Reserve       [][]byte `protobuf:"bytes,9,rep,name=reserve,proto3" json:"reserve,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -131,6 +133,13 @@ func (x *OnDemand) GetHeadless() []byte {
 	return nil
 }
 
+func (x *OnDemand) GetReserve() [][]byte {
+	if x != nil {
+		return x.Reserve
+	}
+	return nil
+}
+
 // OnDemandIndex tells the agent which names and addresses can belong to a host that is not loaded.
 type OnDemandIndex struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -199,7 +208,7 @@ var File_api_workload_ondemand_proto protoreflect.FileDescriptor
 
 const file_api_workload_ondemand_proto_rawDesc = "" +
 	"\n" +
-	"\x1bapi/workload/ondemand.proto\x12\x13isthmus.workload.v1\x1a\x1bapi/workload/workload.proto\"\xaf\x02\n" +
+	"\x1bapi/workload/ondemand.proto\x12\x13isthmus.workload.v1\x1a\x1bapi/workload/workload.proto\"\xc9\x02\n" +
 	"\bOnDemand\x12\x12\n" +
 	"\x04host\x18\x01 \x01(\tR\x04host\x12\x1c\n" +
 	"\tlisteners\x18\x02 \x03(\tR\tlisteners\x12\x16\n" +
@@ -209,7 +218,8 @@ const file_api_workload_ondemand_proto_rawDesc = "" +
 	"\vshort_names\x18\x06 \x01(\fH\x00R\n" +
 	"shortNames\x88\x01\x01\x12\x17\n" +
 	"\aby_host\x18\a \x01(\fR\x06byHost\x12\x1a\n" +
-	"\bheadless\x18\b \x01(\fR\bheadlessB\x0e\n" +
+	"\bheadless\x18\b \x01(\fR\bheadless\x12\x18\n" +
+	"\areserve\x18\t \x03(\fR\areserveB\x0e\n" +
 	"\f_short_names\"]\n" +
 	"\rOnDemandIndex\x12\x16\n" +
 	"\x06ranges\x18\x01 \x03(\tR\x06ranges\x12\x18\n" +

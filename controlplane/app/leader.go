@@ -277,7 +277,7 @@ func (r *process) allChecks(cluster platform.Cluster, local *observability.Clust
 		return adminrpc.Checks(withLimits(slices.Concat(replicas, []health.Check{
 			cluster.CheckStorage(ctx), checks.Ledger(p.Ledger), checks.Store(local.Telemetry.Metrics.Gaps(), p.Lost()), checks.Logs(p.Signals.Unwritten(), now),
 			checks.Applications(s.Workloads, p.Tracker.All()), checks.Addresses(allocator.Without()), checks.Secrets(s.Certificates(), now),
-		}, checks.HostLoads(p.Tracker.All(), now), p.CheckSPIRE(), checks.Collector(local.Telemetry.Collector), core.Checks(),
+		}, checks.HostLoads(p.Tracker.All(), now), checks.HostReserve(s), p.CheckSPIRE(), checks.Collector(local.Telemetry.Collector), core.Checks(),
 			defaults.Checks(s, cluster.Settings()), clusterdrain.Checks(s), hostcheck.Checks(s), checks.IstioTrust(s, now), cluster.Checks(ctx),
 			enrollment.Checks(ctx), newRestores(local, core).Checks(), local.Membership.CheckRootKeys(), local.Schedule.Checks(now),
 			checks.GatewayIPv6(s.Identity, s.Workloads, p.Tracker.All()), checks.Tunnels(s.Trust, r.HubPorts, p.Tracker.Tunnels()),

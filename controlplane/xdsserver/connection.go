@@ -68,7 +68,7 @@ func (c *connection) state() (state xds.State, ok bool) {
 	if c.poll == nil && c.rejected.Idle() {
 		c.streams.rest(c.waker, c.selection, c.cfg.Now())
 	}
-	return state, !c.selection.Incomplete()
+	return c.withReserve(state), !c.selection.Incomplete()
 }
 
 func (c *connection) stopPolling() {

@@ -13,6 +13,7 @@ import (
 	"isthmus.dev/isthmus/controlplane/translate"
 	"isthmus.dev/isthmus/controlplane/translate/build"
 	"isthmus.dev/isthmus/internal/hostindex"
+	"isthmus.dev/isthmus/internal/reserve"
 	"isthmus.dev/isthmus/mesh"
 	"isthmus.dev/isthmus/mesh/traffic"
 	"isthmus.dev/isthmus/xds"
@@ -46,6 +47,8 @@ type demand struct {
 	// hosts is the result of usedHosts for hostsOf.
 	hosts   []mesh.Host
 	hostsOf *build.Demand
+	// heldReserve is nil unless the client keeps a reserve.
+	heldReserve *xds.State
 }
 
 // usedHosts returns the keys that the client has subscribed to, sorted. Those of an edge proxy are hosts.
@@ -74,7 +77,7 @@ func (d *demand) request(req xds.Request) (xds.Request, error) {
 	}
 	var next build.Demand
 	if first {
-		next = d.initial(req.InitialVersions)
+		next, d.heldReserve = d.initial(req.InitialVersions), heldReserve(req)
 	} else {
 		next = *d.current
 		next.Keys = maps.Clone(next.Keys)
@@ -136,7 +139,7 @@ func (d *demand) retain(listeners map[string]string) {
 }
 
 func isKey(name string) bool {
-	return name != "" && name != xds.Wildcard && name != xds.OnDemandIndex && len(name) <= mesh.MaxObjectName
+	return name != "" && name != xds.Wildcard && name != xds.OnDemandIndex && !reserve.Owns(name) && len(name) <= mesh.MaxObjectName
 }
 
 // takeOutdated is stream.Source.Outdated.

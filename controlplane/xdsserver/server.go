@@ -154,6 +154,9 @@ const (
 // Run keeps the plan up to date until ctx ends; its error is then nil. The first plan is made whole: a proxy that comes
 // again must not take for gone what is only not translated yet.
 func (s *Server) Run(ctx context.Context) error {
+	var reserves sync.WaitGroup
+	defer reserves.Wait()
+	reserves.Go(func() { s.keepReserves(ctx) })
 	plan, most := build.New(s.cfg.Options), 0
 	var told time.Time
 	var release <-chan time.Time

@@ -2,6 +2,7 @@ package xdsserver
 
 import (
 	"sync"
+	"sync/atomic"
 	"time"
 )
 
@@ -22,6 +23,8 @@ type streams struct {
 	// due and swept are owned by Run: the streams that it has yet to wake, and when it last looked for long rests.
 	due   []*waker
 	swept time.Time
+	// turnover is set if the streams that keep a reserve may have changed.
+	turnover atomic.Bool
 }
 
 // setTakesAll records whether a stream needs every host, and tells Run if the plan must change, now or later.

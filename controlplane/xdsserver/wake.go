@@ -7,6 +7,7 @@ import (
 
 	"isthmus.dev/isthmus/controlplane/translate/build"
 	"isthmus.dev/isthmus/mesh"
+	"isthmus.dev/isthmus/xds"
 )
 
 const (
@@ -22,6 +23,9 @@ type waker struct {
 	signal chan struct{}
 	// concerned is set if a step has concerned the stream since it last read a plan.
 	concerned atomic.Bool
+	// reserve is nil unless the stream keeps one. reserved is set once keepReserves, which owns that field, has made it.
+	reserve  atomic.Pointer[xds.State]
+	reserved bool
 
 	// Guarded by streams.mu: what the stream last selected, and when.
 	selection *build.Selection
@@ -52,6 +56,7 @@ func (s *streams) remove(w *waker) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.index(w, nil)
+	s.turnover.Store(true)
 	delete(s.open, w)
 	delete(s.restless, w)
 }

@@ -42,6 +42,7 @@ type controlPlane struct {
 	epoch      atomic.Uint64 // of certificates; each health stream is told at its start
 
 	edge    atomic.Bool // certificates are those of the edge proxy edge-1
+	mute    atomic.Bool // requests for hosts get no response
 	state   atomic.Pointer[xds.State]
 	status  atomic.Pointer[[]xds.TypeStatus]
 	health  atomic.Pointer[workload.HealthReport]
@@ -175,6 +176,12 @@ func (c fakeADS) DeltaAggregatedResources(client stream.ServerStream) error {
 					c.hosts.Store(name, nil)
 				}
 			}
+		},
+		Rewrite: func(r xds.Request) (xds.Request, error) {
+			if c.mute.Load() {
+				r.Subscribe = slices.DeleteFunc(r.Subscribe, func(name string) bool { return name != xds.Wildcard })
+			}
+			return r, nil
 		},
 		Session: xds.Config{Authoritative: true, Linger: int(c.linger.Load())},
 		State: func() (xds.State, bool) {

@@ -16,6 +16,14 @@ import (
 // cachedResources returns the types, bodies and names of the resources that an agent has stored in its state directory.
 // proxy/internal/xdsproxy documents the two files.
 func cachedResources(dir string) (text []byte, err error) {
+	all, err := readCache(dir)
+	for _, r := range all {
+		text = fmt.Appendf(text, "%s\n%s\n%s\n", r.Resource.GetTypeUrl(), r.Resource.GetValue(), r.Name)
+	}
+	return text, err
+}
+
+func readCache(dir string) (current []*discoveryv3.Resource, err error) {
 	file, err := os.ReadFile(filepath.Join(dir, "xds.cache"))
 	if err != nil {
 		return nil, err
@@ -37,9 +45,9 @@ func cachedResources(dir string) (text []byte, err error) {
 	for _, r := range slices.Backward(all.Resources) {
 		key := r.Resource.GetTypeUrl() + " " + r.Name
 		if !seen[key] && r.Version != "" {
-			text = fmt.Appendf(text, "%s\n%s\n%s\n", r.Resource.GetTypeUrl(), r.Resource.GetValue(), r.Name)
+			current = append(current, r)
 		}
 		seen[key] = true
 	}
-	return text, err
+	return current, err
 }

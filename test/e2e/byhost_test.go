@@ -180,9 +180,10 @@ func TestRouteByHost(t *testing.T) {
 		t.Errorf("a connection that is open while a Service with a new port appears: %s", got)
 	}
 
+	d.awaitReserved(t, "east", clientPodName, "unused"+inShop, `(?s)ClusterLoadAssignment.*10\.244\.`, true)
 	d.fault(t, "kill", "east/controlplane")
 	l.expectCalls(t, namedCalls)
-	l.expectCalls(t, map[string]string{`get(8001, "example.org", "unused")`: "202 503"})
+	l.expectCalls(t, map[string]string{`get(8001, "example.org", "unused", "absent")`: "202 200 503"})
 	d.fault(t, "restore", "east/controlplane")
 
 	for _, load := range []string{"OnDemand", "All"} {

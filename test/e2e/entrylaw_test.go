@@ -184,6 +184,7 @@ func TestServiceEntryBreaksNothing(t *testing.T) {
 	d.apply(t, "east", istioObject("ServiceEntry", "last", "hosts: [last.example], ports: [{name: http, number: 80}]"))
 	// Name tables follow listeners and routes. A host's on-demand description, which also has its address, does not wait.
 	l.awaitCached(t, `(?s)\.NameTable.{1,12}last\.example`, true)
+	d.awaitReserved(t, "east", clientPodName, "empty"+inShop, anyListener, true)
 	d.fault(t, "kill", "east/controlplane")
 	same("at the first use, without a control plane", names)
 	l.checkRulesAndNames(t)
@@ -230,11 +231,13 @@ func (l entryLab) checkRulesAndNames(t *testing.T) {
 		"missing.wild-none-declared.example.":  "NXDOMAIN",
 		"loopback.wild-none-declared.example.": "127.0.0.1",
 		"partner.shop.":                        outsideAddress,
-		"empty.shop.":                          "SERVFAIL", // a Service that is not loaded
 	} {
 		if got := l.python(t, resolveAll, name); got != name+"="+want {
 			t.Errorf("%s, want %s", got, want)
 		}
+	}
+	if got := l.python(t, resolveAll, "empty.shop."); !strings.HasPrefix(got, "empty.shop.=240.") {
+		t.Errorf("%s, want the virtual IP of the Service, from the reserve", got)
 	}
 }
 

@@ -235,16 +235,20 @@ func loadsWithoutControlPlane(t *testing.T, d onDemand) {
 			}
 			return ""
 		})
+		d.awaitReserved(t, "west", clientPodName, byName, anyListener, true)
+		d.awaitReserved(t, "west", clientPodName, byAddress, anyListener, true)
+		unknown := fmt.Sprint("240.254.0.", i+1)
 		d.fault(t, c.fault, "west/controlplane")
 		d.mustFetch(t, spare(0), spare(1), d.addresses[spare(0)])
-		for _, unused := range []string{byName, d.addresses[byAddress]} {
+		for _, unused := range []string{spare(spareServices + i), unknown} {
 			if err := d.fetch(t, unused); err == nil || strings.Contains(err.Error(), "imeout") {
 				t.Errorf("%s: a request to %s: %v, want an immediate error", c.fault, unused, err)
 			}
 		}
+		d.mustFetch(t, byName, d.addresses[byAddress])
 		d.fault(t, "restore", "west/controlplane")
 		eventually(t, deadline, func() string {
-			if out := d.try(t, "west", "", "check").stdout; !strings.Contains(out, "could not load "+d.addresses[byAddress]) || !strings.Contains(out, c.reason) {
+			if out := d.try(t, "west", "", "check").stdout; !strings.Contains(out, "could not load "+unknown) || !strings.Contains(out, c.reason) {
 				return c.fault + ": check does not give the reason:\n" + out
 			}
 			return ""

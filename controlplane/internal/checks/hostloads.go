@@ -6,7 +6,9 @@ import (
 	"time"
 
 	"isthmus.dev/isthmus/controlplane/proxies"
+	"isthmus.dev/isthmus/controlplane/world"
 	"isthmus.dev/isthmus/internal/health"
+	"isthmus.dev/isthmus/internal/reserve"
 	"isthmus.dev/isthmus/internal/several"
 	"isthmus.dev/isthmus/mesh"
 )
@@ -28,6 +30,19 @@ func HostLoads(reports map[mesh.WorkloadName]proxies.Facts, now time.Time) []hea
 	slices.Sort(failed)
 	return []health.Check{{
 		ID: "host-loads", Status: health.Warn, Message: "DNS queries or connections have failed: " + several.Of(failed, 5),
-		Hint: "a sidecar needs the control plane for the first use of a host; to preload hosts, list them in a Sidecar (docs/operations/load-on-demand.md)",
+		Hint: "a sidecar needs the control plane for a host that its reserve lacks; to preload hosts, list them in a Sidecar (docs/operations/load-on-demand.md)",
+	}}
+}
+
+// HostReserve warns if the cluster has too many hosts for sidecars to keep a reserve.
+func HostReserve(s *world.Snapshot) []health.Check {
+	hosts := s.Services.Len() + s.Imports.Len()
+	if hosts <= reserve.MaxHosts || s.Mesh != nil && s.Mesh.LoadAllHosts {
+		return nil
+	}
+	return []health.Check{{
+		ID: "host-reserve", Status: health.Warn,
+		Message: fmt.Sprintf("sidecars keep no reserve, because the cluster has %d hosts (limit %d)", hosts, reserve.MaxHosts),
+		Hint:    "the first use of a host needs the control plane; to preload hosts, list them in a Sidecar (docs/operations/load-on-demand.md)",
 	}}
 }

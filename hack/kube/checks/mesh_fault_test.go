@@ -95,6 +95,7 @@ func controlPlaneGone(t *testing.T, c *cluster) {
 	}
 	c.green(t) // somebody leads
 	unused := c.unusedService(t, "never-used")
+	time.Sleep(20 * time.Second) // a new Service enters the reserve within 10 s, which nothing reports
 	c.scale(t, system, "isthmus-controlplane", 0)
 	pod := func(ns, name string) error {
 		_, err := c.typed.CoreV1().Pods(ns).Create(t.Context(), &core.Pod{ObjectMeta: metav1.ObjectMeta{Name: name},
@@ -123,8 +124,8 @@ func controlPlaneGone(t *testing.T, c *cluster) {
 		}
 		return nil
 	})
-	if out, err := c.exec(t, spdyStreams, "shop", "tools/tools", "", "curl", "-sSf", "-m", "5", "http://"+unused+"/"); err == nil {
-		t.Errorf("without a control plane, a request to a Service that is not loaded has bypassed the mesh: %s", out)
+	if out, err := c.exec(t, spdyStreams, "shop", "tools/tools", "", "curl", "-sSf", "-m", "5", "http://"+unused+"/"); err != nil || !strings.Contains(out, "/ns/shop/sa/default") {
+		t.Errorf("without a control plane, the first request to a Service has failed or had no mTLS: %s %v", out, err)
 	}
 	c.scale(t, system, "isthmus-controlplane", 2)
 	c.green(t)

@@ -165,3 +165,6 @@ func (e *Edge) Outdated() bool { return false }
 
 // Observe does nothing, because the control plane does not respond to these subscriptions.
 func (e *Edge) Observe(xds.State, Link) {}
+
+// FromReserve returns nothing, because the proxy has every import.
+func (e *Edge) FromReserve(xds.State) xds.State { return xds.State{} }

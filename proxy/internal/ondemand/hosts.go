@@ -12,6 +12,7 @@ import (
 	"isthmus.dev/isthmus/api/workload"
 	"isthmus.dev/isthmus/internal/byhost"
 	"isthmus.dev/isthmus/internal/hostindex"
+	"isthmus.dev/isthmus/internal/reserve"
 	"isthmus.dev/isthmus/xds"
 )
 
@@ -43,8 +44,10 @@ type entry struct {
 	connected bool
 	// existed is set once an answer has had a host.
 	existed bool
-	used    time.Time
-	since   time.Time // when the present load began
+	// sought is set if the reserve has been searched for the key since the last stream began.
+	sought bool
+	used   time.Time
+	since  time.Time // when the present load began
 }
 
 // answer is a decoded workload.OnDemand.
@@ -115,7 +118,7 @@ func (s *hostSet) update(state xds.State, now time.Time) (removes bool, err erro
 			s.describe(e, nil, now)
 		}
 	}
-	for _, key := range changed {
+	for _, key := range slices.DeleteFunc(changed, reserve.Owns) {
 		r, _ := state.Get(xds.OnDemandType, key)
 		var m workload.OnDemand
 		if bad := r.Body.UnmarshalTo(&m); bad != nil {
@@ -300,7 +303,8 @@ func (s *hostSet) evict(now time.Time) {
 func (s *hostSet) subscriptions(restart bool) (add, drop []string) {
 	if restart {
 		for _, e := range s.entries {
-			if e.sent = false; e.wanted {
+			e.sent, e.sought = false, false
+			if e.wanted {
 				s.unsent[e] = true
 			}
 		}

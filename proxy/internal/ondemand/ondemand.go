@@ -20,6 +20,7 @@ import (
 	"isthmus.dev/isthmus/internal/byhost"
 	"isthmus.dev/isthmus/internal/firstload"
 	"isthmus.dev/isthmus/internal/hostindex"
+	"isthmus.dev/isthmus/internal/reserve"
 	"isthmus.dev/isthmus/proxy/internal/detect"
 	"isthmus.dev/isthmus/proxy/internal/external"
 	"isthmus.dev/isthmus/xds"
@@ -85,6 +86,9 @@ type Loader struct {
 	progress time.Time // when a response last arrived or was acknowledged
 	failure  *workload.LoadFailure
 	failures int
+	// stalled is set if a load waits for FromReserve. seeking are the entries whose result the next Observe has.
+	stalled bool
+	seeking []*entry
 }
 
 // Link is the state of the xDS stream to the control plane.
@@ -132,11 +136,14 @@ func (l *Loader) Observe(state xds.State, link Link) {
 		l.progress = now
 	}
 	confirmed := link.Current && l.confirmAliases()
-	if confirmed || link.Advanced || link.Applying != l.link.Applying {
+	for _, e := range l.seeking {
+		e.sought = true
+	}
+	if confirmed || l.seeking != nil || link.Advanced || link.Applying != l.link.Applying {
 		close(l.changed)
 		l.changed = make(chan struct{})
 	}
-	l.link = link
+	l.link, l.seeking = link, nil
 }
 
 // Subscriptions returns the keys to subscribe to and to unsubscribe from. restart is set for the first request of a stream.
@@ -156,7 +163,7 @@ func (l *Loader) Subscriptions(restart bool) (add, drop []string) {
 		add = append(add, hostindex.ShortNamesKey)
 	}
 	if restart && l.cfg.Namespace != "" {
-		add = append(add, byhost.Resource, hostindex.HeadlessKey)
+		add = append(add, byhost.Resource, hostindex.HeadlessKey, reserve.Key)
 	}
 	return add, drop
 }
@@ -211,9 +218,9 @@ func (l *Loader) use(host string, address netip.Addr) (*entry, error) {
 }
 
 // await waits until done holds, which is called with l.mu held, or until the sidecar has every host. It gives up when the control
-// plane is silent, or the load too slow.
+// plane is silent and the reserve lacks the host, or the load is too slow.
 func (l *Loader) await(ctx context.Context, e *entry, done func() bool) error {
-	for {
+	for start := time.Now(); ; {
 		l.mu.Lock()
 		finished, changed := done() || !l.hosts.active && l.hosts.headless.byHost[e.key] == nil, l.changed
 		deadline, why := e.since.Add(loadLimit), errSlow
@@ -222,11 +229,15 @@ func (l *Loader) await(ctx context.Context, e *entry, done func() bool) error {
 				why = errUnreachable
 			}
 		}
+		left := time.Until(deadline)
+		if !finished && left <= 0 && e.answer == nil && !e.sought && l.hosts.hasReserve() {
+			l.stalled, left = true, time.Until(start.Add(loadLimit))
+			l.due.Ring()
+		}
 		l.mu.Unlock()
 		if finished {
 			return nil
 		}
-		left := time.Until(deadline)
 		if left <= 0 {
 			return why
 		}

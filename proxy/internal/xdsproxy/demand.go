@@ -13,6 +13,7 @@ type Demand interface {
 	Rewrite
 	Outdated() bool
 	Watch(context.Context) <-chan struct{}
+	FromReserve(xds.State) xds.State
 	Observe(xds.State, ondemand.Link)
 	Subscriptions(restart bool) (add, drop []string)
 }
@@ -58,10 +59,11 @@ func (h *Proxy) followDemand(advanced bool) {
 	if h.cfg.Demand.Outdated() {
 		h.publishKnown()
 	}
+	advanced = h.useReserve() || advanced
 	received := h.counters.fromControlPlane.Load()
 	h.cfg.Demand.Observe(h.client.State(), ondemand.Link{
 		Connected: h.Connected(), Advanced: advanced || received != h.reported,
-		Applying:       h.link.up != nil && slices.ContainsFunc(envoyTypes, h.client.Pending),
+		Applying:       (h.link.up != nil || h.link.abandoned) && slices.ContainsFunc(envoyTypes, h.client.Pending),
 		ApplyingRoutes: h.client.Pending(xds.ListenerType) || h.client.Pending(xds.RouteType),
 		Current:        h.envoyIsCurrent(),
 	})
@@ -71,4 +73,27 @@ func (h *Proxy) followDemand(advanced bool) {
 	if add, drop := h.cfg.Demand.Subscriptions(false); len(add)+len(drop) > 0 {
 		h.link.send(xds.Request{TypeURL: xds.OnDemandType, Subscribe: add, Unsubscribe: drop})
 	}
+}
+
+// useReserve applies hosts from the reserve as if the control plane had sent them, so Envoy's verdict and the cache cover them
+// too. The next stream reports their versions, and the control plane then replaces or removes what differs.
+func (h *Proxy) useReserve() (used bool) {
+	if h.published.Load() == nil || slices.ContainsFunc(envoyTypes, h.client.Pending) {
+		return false
+	}
+	added := h.cfg.Demand.FromReserve(h.client.State())
+	if added.Empty() {
+		return false
+	}
+	h.link.abandon()
+	for _, t := range added.Types() {
+		if err := h.client.Receive(xds.Response{TypeURL: t, Resources: slices.Collect(added.All(t))}); err != nil {
+			h.cfg.Log.Warn("cannot use the reserve", "type", t, "err", err)
+		}
+	}
+	h.publishKnown()
+	for _, t := range added.Types() {
+		h.applied(t)
+	}
+	return true
 }

@@ -37,6 +37,7 @@ type link struct {
 	hurried    time.Time        // when hurry last took effect
 	failed     bool             // since the last message
 	renewed    bool             // the stream ends because the certificate is a new one
+	abandoned  bool             // see abandon; the next stream clears it
 }
 
 type clientStream = grpc.BidiStreamingClient[discoveryv3.DeltaDiscoveryRequest, discoveryv3.DeltaDiscoveryResponse]
@@ -74,7 +75,19 @@ func (l *link) close() {
 }
 
 // opened notes a new stream.
-func (l *link) opened(s clientStream) { l.up, l.introduced = s, false }
+func (l *link) opened(s clientStream) { l.up, l.introduced, l.abandoned = s, false, false }
+
+// abandonLimit is how long an abandoned stream stays open if it remains silent.
+const abandonLimit = 10 * time.Second
+
+// abandon stops using the stream, whose server no longer knows what the agent has. It ends at the next response, because a
+// control plane that is only busy should not get new connections too.
+func (l *link) abandon() {
+	if l.up != nil {
+		time.AfterFunc(abandonLimit, l.disconnect)
+	}
+	l.up, l.abandoned = nil, true
+}
 
 // heard notes that the control plane speaks.
 func (l *link) heard() {

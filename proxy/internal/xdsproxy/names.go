@@ -6,6 +6,7 @@ import (
 	"net/netip"
 
 	"isthmus.dev/isthmus/api/workload"
+	"isthmus.dev/isthmus/internal/reserve"
 	"isthmus.dev/isthmus/proxy/dns"
 	"isthmus.dev/isthmus/xds"
 )
@@ -72,6 +73,8 @@ func (c *nameCache) tables(state xds.State) (tables []*workload.NameTable, domai
 		for r := range state.All(typeURL) {
 			m := (*c)[r.Version]
 			switch {
+			case reserve.Owns(r.Name):
+				continue
 			case m != nil:
 			case typeURL == xds.NameTableType:
 				m = &workload.OnDemand{Names: &workload.NameTable{}}

@@ -262,6 +262,8 @@ func (h *Proxy) take(e linkEvent) {
 		h.link.send(h.firstRequests()...)
 	case e.served:
 		h.link.heard()
+	case e.message != nil && h.link.abandoned:
+		h.link.disconnect()
 	case e.message != nil:
 		h.link.heard()
 		h.receive(stream.Response(e.message))

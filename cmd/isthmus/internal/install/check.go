@@ -76,7 +76,7 @@ On an enrolled machine where no cluster is selected, it checks the machine's enr
 
 // hostsWithoutControlPlane says what an unreachable control plane means for traffic.
 var hostsWithoutControlPlane = report.Check{
-	ID: "host-loads", Status: health.Warn, Message: "while the control plane is down, sidecars reach only the hosts that they have already loaded",
+	ID: "host-loads", Status: health.Warn, Message: "while the control plane is down, sidecars reach only the hosts that they have loaded or hold in reserve",
 	Hint: "restore the control plane; a sidecar logs each failure as \"cannot load a host\"",
 }
 

@@ -1,0 +1,27 @@
+package reserve
+
+import (
+	"testing"
+
+	"google.golang.org/protobuf/types/known/anypb"
+)
+
+func TestFirstPackHidesHostInLaterOnes(t *testing.T) {
+	host := func(resource string, keys ...string) Host {
+		return Host{Keys: keys, Resources: []Resource{{resource, &anypb.Any{Value: []byte("\n")}}}}
+	}
+	packs := [][]byte{Pack([]Host{host("own", "a")}), Pack([]Host{host("common", "a", "10.0.0.1"), host("other", "b", "10.0.0.2")})}
+	for key, want := range map[string]string{"a": "own", "10.0.0.1": "", "b": "other", "10.0.0.2": "other", "c": ""} {
+		hosts, err := Find(packs, map[string]bool{key: true})
+		got := ""
+		for _, h := range hosts {
+			got += h.Resources[0].Name
+		}
+		if err != nil || got != want {
+			t.Errorf("%s: got %q (error: %v), want %q", key, got, err, want)
+		}
+	}
+	if hosts, err := Find([][]byte{packs[0][:9], packs[1]}, map[string]bool{"a": true}); err == nil || hosts != nil {
+		t.Errorf("a damaged first pack gives %v (error: %v), want only an error", hosts, err)
+	}
+}
