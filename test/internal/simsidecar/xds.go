@@ -14,6 +14,7 @@ import (
 	"isthmus.dev/isthmus/internal/backoff"
 	"isthmus.dev/isthmus/internal/byhost"
 	"isthmus.dev/isthmus/internal/hostindex"
+	"isthmus.dev/isthmus/internal/reserve"
 	"isthmus.dev/isthmus/mesh"
 	"isthmus.dev/isthmus/xds"
 	"isthmus.dev/isthmus/xds/stream"
@@ -76,7 +77,7 @@ func (s *Sidecar) streamXDS(ctx context.Context, client *xds.Client, wait *backo
 func (s *Sidecar) firstRequests(client *xds.Client) (messages []*discoveryv3.DeltaDiscoveryRequest) {
 	requests := client.Connect()
 	hosts := requests[len(requests)-1]
-	hosts.Subscribe = append(hosts.Subscribe, byhost.Resource, hostindex.HeadlessKey)
+	hosts.Subscribe = append(hosts.Subscribe, byhost.Resource, hostindex.HeadlessKey, reserve.Key)
 	for _, h := range s.config.Hosts {
 		hosts.Subscribe = append(hosts.Subscribe, string(h))
 	}
