@@ -132,7 +132,9 @@ func watched(e parser.Expr) parser.Expr {
 		}
 		e.LHS, e.RHS = watched(e.LHS), watched(e.RHS)
 		if e.Op == parser.LUNLESS && !strings.Contains(e.LHS.String(), "isthmus_denied_total") {
-			return e.LHS // the others subtract everything while a control plane runs and bytes flow
+			// The others subtract everything while a control plane runs and bytes flow, so add their two sides.
+			e.Op, e.RHS = parser.ADD, &parser.AggregateExpr{Op: parser.MAX, Expr: e.RHS}
+			e.VectorMatching = &parser.VectorMatching{Card: parser.CardManyToOne, On: true}
 		}
 	}
 	return e
