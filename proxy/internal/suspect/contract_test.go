@@ -24,6 +24,7 @@ import (
 	tlsv3 "github.com/envoyproxy/go-control-plane/envoy/extensions/transport_sockets/tls/v3"
 
 	"isthmus.dev/isthmus/api/workload"
+	"isthmus.dev/isthmus/internal/xdsname"
 	"isthmus.dev/isthmus/mesh"
 	"isthmus.dev/isthmus/proxy/internal/proxytest"
 	"isthmus.dev/isthmus/proxy/internal/xdsproxy"
@@ -345,8 +346,8 @@ func steersAway(t *testing.T, s *sidecar) {
 	usable := func(host, address string) (n int) {
 		for _, r := range of(s.served, xds.EndpointType, host) {
 			all := within[*endpointv3.LbEndpoint](r)
-			if len(all) == 1 && host == reviewsHost {
-				continue // the only endpoint of a subset stays in use
+			if len(all) == 1 && !strings.Contains(r.Name, xdsname.PartSeparator) {
+				continue // the only endpoint stays in use: in a subset, or in an assignment that parts have just replaced
 			}
 			for _, e := range all {
 				if e.GetEndpoint().Address.GetSocketAddress().GetAddress() == address && e.HealthStatus != corev3.HealthStatus_DEGRADED {
