@@ -13,6 +13,7 @@ import (
 	statev3 "github.com/envoyproxy/go-control-plane/envoy/extensions/filters/network/set_filter_state/v3"
 
 	"isthmus.dev/isthmus/internal/tcpkeepalive"
+	"isthmus.dev/isthmus/internal/xdsname"
 	"isthmus.dev/isthmus/mesh"
 	"isthmus.dev/isthmus/rule"
 	"isthmus.dev/isthmus/xds"
@@ -73,7 +74,7 @@ func RemotePods(h *Host, rules rule.Effective) Resources {
 				continue
 			}
 			listening[target] = true
-			to := PartName("pods|"+RouteName(h.Name, number), pod.Cluster)
+			to := PartName(xdsname.PodsPrefix+RouteName(h.Name, number), pod.Cluster)
 			if !clusters[to] {
 				clusters[to] = true
 				out[xds.ClusterType] = append(out[xds.ClusterType], h.podsCluster(to, p, pod.Cluster, rules))

@@ -73,8 +73,8 @@ func (h *Host) meshPool(p mesh.Port, pool *rule.Part, bare, gateway bool) (fragm
 		return withVersions(pool, applicationVersions(p, pool, gateway), h.Self.Protocols, forApplications), offerAnyHTTP
 	case p.Detect && preserve && !gateway:
 		return withVersions(pool, asClient, h.Self.Protocols, nil), offerAnyHTTP
-	case p.Detect && pool == widePool && !preserve:
-		return negotiatedPool, offerHTTP2
+	case p.Detect && negotiatedPools[pool] != nil && !preserve:
+		return negotiatedPools[pool], offerHTTP2
 	case p.Detect:
 		return withVersions(pool, negotiated, h.Self.Protocols, nil), offerHTTP2
 	case p.Protocol == mesh.HTTP && preserve:
@@ -83,7 +83,10 @@ func (h *Host) meshPool(p mesh.Port, pool *rule.Part, bare, gateway bool) (fragm
 	return pool.HTTP, offerHTTP2
 }
 
-var negotiatedPool = withVersions(widePool, negotiated, rule.Protocols{}, nil)
+var negotiatedPools = map[*rule.Part]rule.Fragment{
+	widePools[false]: withVersions(widePools[false], negotiated, rule.Protocols{}, nil),
+	widePools[true]:  withVersions(widePools[true], negotiated, rule.Protocols{}, nil),
+}
 
 // forApplications adjusts a pool that has endpoints without a sidecar. It removes the HTTP/2 keepalive, which only sidecars
 // are sure to answer in time.

@@ -10,6 +10,8 @@ const (
 	GatewayListener = "gateway"
 	// EgressPrefix precedes a member's name in that of the internal listener for its gateways.
 	EgressPrefix = "egress_"
+	// DirectPrefix replaces EgressPrefix in the slots that the agent connects straight to those gateways.
+	DirectPrefix = "direct_"
 	// EdgePrefix precedes the port in the name of an import's listener on an edge proxy. Its filter chain is named HOST:PORT.
 	EdgePrefix = "edge_"
 )
@@ -22,6 +24,8 @@ const (
 	InboundPrefix = "inbound|"
 	// GatewayPrefix precedes a member's name in that of the cluster of its gateways.
 	GatewayPrefix = "gateway|"
+	// PodsPrefix starts the name of a static cluster for the pods of a headless import.
+	PodsPrefix = "pods|"
 	// PartSeparator precedes a member's name in that of one part of an aggregate cluster.
 	PartSeparator = "@"
 )

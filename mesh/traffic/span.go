@@ -225,5 +225,5 @@ func serverOf(address string) string {
 	if _, err := strconv.Atoi(slot); !found || err != nil {
 		return inside
 	}
-	return strings.TrimPrefix(listener, "egress_") + " slot " + slot
+	return listener[strings.IndexByte(listener, '_')+1:] + " slot " + slot
 }

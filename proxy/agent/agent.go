@@ -17,7 +17,6 @@ import (
 	"time"
 
 	accesslogv3 "github.com/envoyproxy/go-control-plane/envoy/service/accesslog/v3"
-	authv3 "github.com/envoyproxy/go-control-plane/envoy/service/auth/v3"
 	discoveryv3 "github.com/envoyproxy/go-control-plane/envoy/service/discovery/v3"
 	"golang.org/x/sync/errgroup"
 	"google.golang.org/grpc"
@@ -31,6 +30,7 @@ import (
 	"isthmus.dev/isthmus/mesh"
 	"isthmus.dev/isthmus/proxy/bootstrap"
 	"isthmus.dev/isthmus/proxy/internal/deadport"
+	"isthmus.dev/isthmus/proxy/internal/direct"
 	"isthmus.dev/isthmus/proxy/internal/dualstack"
 	"isthmus.dev/isthmus/proxy/internal/envoy"
 	"isthmus.dev/isthmus/proxy/internal/external"
@@ -63,6 +63,7 @@ type Agent struct {
 	envoy       *envoy.Supervisor
 	telemetry   *telemetry.Pipeline
 	suspects    *suspect.Detector
+	direct      *direct.Slots
 	deadPorts   *deadport.Guard
 	families    *dualstack.Adapter
 	secrets     *gatewaysecrets.Store // nil unless the proxy reads Kubernetes Secrets
@@ -71,7 +72,6 @@ type Agent struct {
 	onDemand    bool              // loader is in use
 	edge        *ondemand.Edge    // idle unless this is an edge proxy
 	loopback    *loopback.Network // nil if the proxy has no loopback connections
-	egress      *loopback.Egress  // nil likewise
 	tunnels     *parking.Service  // idle unless this is an east-west gateway
 	xds         *xdsproxy.Proxy
 	health      *health.Monitor
@@ -134,6 +134,7 @@ func (a *Agent) wire() error {
 	a.application = identity.NewApplication(a.identity, user)
 	a.envoy, err = envoy.New(envoy.Config{
 		Path: cfg.Envoy, StateDir: cfg.StateDir, Concurrency: cfg.Concurrency, LogLevel: cfg.EnvoyLogLevel, Output: cfg.EnvoyLog, Party: a.identity.Party, Log: cfg.Log,
+		Reset: a.sockets.reset,
 		Bootstrap: bootstrap.Config{
 			Kind: cfg.Kind, Instance: cfg.Instance, Namespace: cfg.Namespace, Zone: cfg.Zone,
 			AdminSocket: a.sockets.envoy, ADSSocket: a.sockets.ads, Unmarked: cfg.Unmarked,
@@ -144,7 +145,11 @@ func (a *Agent) wire() error {
 	}
 	a.telemetry = telemetry.New(telemetry.Config{Instance: cfg.Instance, Party: a.identity.Party, Runtime: a.envoy.Runtime, Log: cfg.Log})
 	a.families = dualstack.New(cfg.Kind, cfg.Log)
-	a.suspects = suspect.New(suspect.Config{Marked: cfg.Kind == mesh.Sidecar && !cfg.Unmarked, IPv6: a.families.Dialed, Log: cfg.Log})
+	a.suspects = suspect.New(suspect.Config{
+		Marked: cfg.Kind == mesh.Sidecar && !cfg.Unmarked, Gateway: cfg.Kind == mesh.Ingress, IPv6: a.families.Dialed, Reset: a.sockets.reset, Log: cfg.Log,
+	})
+	a.direct = direct.New(cfg.Instance, a.suspects)
+	a.wireLoopback()
 	a.deadPorts = deadport.New(cfg.Log)
 	a.tunnels = parking.New(parking.Config{
 		Identity: a.identity.Current, Verifier: a.identity.Verifier, State: state, Capacity: int(a.envoy.Limits.Connections),
@@ -156,8 +161,8 @@ func (a *Agent) wire() error {
 	a.xds = xdsproxy.New(xdsproxy.Config{
 		Kind: cfg.Kind, StateDir: cfg.StateDir, Identity: a.identity, Envoy: a.envoy, Suspects: a.suspects, Secrets: a.wireSecrets(state), Log: cfg.Log,
 		PortOffset: cfg.PortOffset, Demand: a.wireLoader(), Names: cfg.Names, Subscribers: []func(xds.State){updateIPv6, a.updateExternal, a.application.SetBundles, a.telemetry.Apply},
-		DeadPorts: a.deadPorts, Loopback: a.wireLoopback(), Uplink: link, Families: a.families, Tunnels: a.tunnels,
-		Upstreams: upstreamlimit.New(a.envoy.Spare), SecretAPI: a.secretAPI(), PathLoss: a.wirePathLoss(),
+		DeadPorts: a.deadPorts, Direct: a.direct, Uplink: link, Families: a.families, Tunnels: a.tunnels,
+		Upstreams: upstreamlimit.New(a.envoy.Spare), SecretAPI: a.secretAPI(),
 	})
 	a.health = health.New(health.Config{
 		Kind: cfg.Kind, Probe: cfg.Probe, Kubelet: cfg.Kubelet != "", Envoy: a.envoy.Admin, XDS: a.xds, Loads: a.loader, InUse: a.application.InUse, Log: cfg.Log,
@@ -183,17 +188,6 @@ func (a *Agent) wire() error {
 		Loads: a.loader.Stats, Ready: a.health.Serving,
 	}
 	return nil
-}
-
-func (a *Agent) wirePathLoss() pathloss.Options {
-	o := pathloss.Options{
-		CapsRTO: pathloss.KernelCapsRTO(), Marked: a.cfg.Kind == mesh.Sidecar && !a.cfg.Unmarked, OnlyClusters: a.cfg.Kind == mesh.Ingress,
-	}
-	if !o.CapsRTO {
-		a.cfg.Log.Info("the kernel lacks TCP_RTO_MAX_MS, so a busy TCP session can outlast a lost peer by 15 minutes",
-			"hint", "use Linux 6.15 or later, or set a short tcpKeepalive in a DestinationRule")
-	}
-	return o
 }
 
 // Run runs the proxy until Stop has ended it in order (nil), ctx ends it at once, or it cannot go on. It does not
@@ -228,6 +222,7 @@ func (a *Agent) serve(ctx context.Context) error {
 	parts := []func(context.Context) error{
 		a.identity.Run, a.envoy.Run, a.telemetry.Run, a.xds.Run, a.health.Run, a.reporter.Run, a.limitSources, a.findSuspects, a.followSecrets,
 		a.loader.Run, a.runExternal, a.deadPorts.Run, a.families.Run, a.tunnels.Run, func(ctx context.Context) error { return a.serveAdmin(ctx, admin) },
+		a.direct.Run, func(ctx context.Context) error { return pathloss.Run(ctx, a.sockets.reset, a.cfg.Log) },
 	}
 	for _, server := range []struct {
 		enabled bool
@@ -280,15 +275,12 @@ func (a *Agent) serve(ctx context.Context) error {
 func (a *Agent) serveADS(ctx context.Context, l net.Listener) error {
 	server := grpc.NewServer(append(wire.ServerOptions(a.cfg.Log), stream.ServerOptions()...)...)
 	discoveryv3.RegisterAggregatedDiscoveryServiceServer(server, a.xds)
-	if a.egress != nil {
-		authv3.RegisterAuthorizationServer(server, a.egress)
-	}
 	enforcer := revocation.New(a.xds.State, a.cfg.Log)
 	if a.cfg.Kind == mesh.Edge {
 		enforcer.WithoutPacketFilter("Envoy closes them when it has drained; to close them at once, delete this pod")
 	}
 	a.telemetry.Register(server, map[string]func(*accesslogv3.StreamAccessLogsMessage){
-		revocation.LogName: enforcer.Check, suspect.LogName: a.slotsConnected, suspect.AttemptLogName: a.suspects.Attempted,
+		revocation.LogName: enforcer.Check, suspect.LogName: a.suspects.Connected, suspect.AttemptLogName: a.suspects.Attempted,
 		ondemand.EdgeLogName: a.edge.Connected,
 	})
 	context.AfterFunc(ctx, server.Stop)

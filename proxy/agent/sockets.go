@@ -9,6 +9,7 @@ import (
 	"isthmus.dev/isthmus/internal/hint"
 	"isthmus.dev/isthmus/internal/transport"
 	"isthmus.dev/isthmus/internal/unixsocket"
+	"isthmus.dev/isthmus/proxy/internal/reset"
 )
 
 // sockets are where the agent and its neighbours are found: paths in the folder of sockets, but for the control plane.
@@ -19,6 +20,7 @@ type sockets struct {
 	envoy    string            // Envoy's admin
 	ads      string            // ADS, served by the agent for Envoy
 	svid     string            // the SPIFFE Workload API, served by the agent; not longer than those that Envoy's bootstrap checks
+	reset    reset.Socket
 }
 
 func newSockets(runDir, instance string, controlPlane transport.Address) sockets {
@@ -32,6 +34,7 @@ func newSockets(runDir, instance string, controlPlane transport.Address) sockets
 		agent:    filepath.Join(dir, "agent.sock"),
 		envoy:    filepath.Join(dir, "envoy.sock"),
 		ads:      filepath.Join(dir, "ads.sock"),
+		reset:    reset.Socket(filepath.Join(dir, "reset.sock")),
 		svid:     filepath.Join(dir, "svid.sock"),
 	}
 }

@@ -23,6 +23,9 @@ import (
 	corev3 "github.com/envoyproxy/go-control-plane/envoy/config/core/v3"
 	endpointv3 "github.com/envoyproxy/go-control-plane/envoy/config/endpoint/v3"
 	listenerv3 "github.com/envoyproxy/go-control-plane/envoy/config/listener/v3"
+	routerv3 "github.com/envoyproxy/go-control-plane/envoy/extensions/filters/http/router/v3"
+	codecv3 "github.com/envoyproxy/go-control-plane/envoy/extensions/filters/http/upstream_codec/v3"
+	hcmv3 "github.com/envoyproxy/go-control-plane/envoy/extensions/filters/network/http_connection_manager/v3"
 	tcpproxyv3 "github.com/envoyproxy/go-control-plane/envoy/extensions/filters/network/tcp_proxy/v3"
 	tlsv3 "github.com/envoyproxy/go-control-plane/envoy/extensions/transport_sockets/tls/v3"
 	"google.golang.org/protobuf/proto"
@@ -32,6 +35,7 @@ import (
 
 	"isthmus.dev/isthmus/mesh"
 	"isthmus.dev/isthmus/proxy/internal/proxytest"
+	"isthmus.dev/isthmus/proxy/internal/rewrite"
 	"isthmus.dev/isthmus/rule/resilience"
 	"isthmus.dev/isthmus/trust/ca"
 	"isthmus.dev/isthmus/xds"
@@ -107,8 +111,14 @@ func remoteService(t *testing.T, s scene, gateways []*fakeGateway, opaque bool) 
 		AddressNameSpecifier: &corev3.EnvoyInternalAddress_ServerListenerName{ServerListenerName: "egress_west"}, EndpointId: "shop/reviews/80/s0g1",
 	}}})
 	slot.Endpoints[0].LbEndpoints[0].GetEndpoint().Hostname = "s0.outbound_.80_._.reviews.shop.svc.clusterset.local"
-	if opaque { // as on a port without a declared protocol, whose connections pass a loopback listener
+	if opaque { // as on a port without a declared protocol, whose connections only a router that retries reports
 		slot.Endpoints[0].LbEndpoints[0].Metadata = &corev3.Metadata{FilterMetadata: map[string]*structpb.Struct{"isthmus.opaque": {}}}
+		l := s.listener("plain", s.plain, false)
+		rewrite.Edit(l.FilterChains[0].Filters[0].GetTypedConfig(), &hcmv3.HttpConnectionManager{}, func(m *hcmv3.HttpConnectionManager) {
+			codec := &hcmv3.HttpFilter{Name: "isthmus.retries", ConfigType: &hcmv3.HttpFilter_TypedConfig{TypedConfig: pack(&codecv3.UpstreamCodec{})}}
+			m.HttpFilters[0].ConfigType = &hcmv3.HttpFilter_TypedConfig{TypedConfig: pack(&routerv3.Router{UpstreamHttpFilters: []*hcmv3.HttpFilter{codec}})}
+		})
+		put(xds.ListenerType, "plain", l)
 	}
 	put(xds.EndpointType, "app", slot)
 
@@ -133,7 +143,7 @@ func remoteService(t *testing.T, s scene, gateways []*fakeGateway, opaque bool) 
 
 // A gateway hangs under a request. New requests must use another gateway, and that request must complete when the first resumes.
 func TestRequestsLeaveAHungGateway(t *testing.T) {
-	for name, addresses := range map[string]int{"two addresses": 2, "one load balancer address": 1, "one address, over loopback": 1} {
+	for name, addresses := range map[string]int{"two addresses": 2, "one load balancer address": 1, "one address, direct": 1} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			dir := proxytest.Must(os.MkdirTemp("", "isthmus"))(t) // t.TempDir is too long for a socket
@@ -152,7 +162,7 @@ func TestRequestsLeaveAHungGateway(t *testing.T) {
 				gateways = append(gateways, newFakeGateway(t, server.Listener.Addr().String()))
 			}
 			s := scene{plain: filepath.Join(dir, "plain"), secure: filepath.Join(dir, "secure"), anchors: cp.AnchorPEM, appPort: 1}
-			cp.set(remoteService(t, s, gateways, strings.HasSuffix(name, "loopback")))
+			cp.set(remoteService(t, s, gateways, strings.HasSuffix(name, "direct")))
 			r := start(t, dir, filepath.Join(dir, "state", "caller"), cp.token(time.Minute), nil)
 			eventually(t, "the first response", answers(s.plain, "/app", "200 west"))
 

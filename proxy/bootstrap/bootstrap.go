@@ -7,7 +7,6 @@ package bootstrap
 
 import (
 	"fmt"
-	"math"
 	"slices"
 	"time"
 
@@ -22,7 +21,6 @@ import (
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/types/known/anypb"
 	"google.golang.org/protobuf/types/known/durationpb"
-	"google.golang.org/protobuf/types/known/wrapperspb"
 	"sigs.k8s.io/yaml"
 
 	"isthmus.dev/isthmus/mesh"
@@ -160,11 +158,7 @@ func pack(m proto.Message) *anypb.Any {
 }
 
 func agent(socket string) *clusterv3.Cluster {
-	// Each new TCP connection to another cluster makes a request, and more than Envoy's default of 1,024 can open at once.
-	unlimited := wrapperspb.UInt32(math.MaxInt32)
-	limits := &clusterv3.CircuitBreakers_Thresholds{MaxRequests: unlimited, MaxPendingRequests: unlimited}
 	return &clusterv3.Cluster{
-		CircuitBreakers:      &clusterv3.CircuitBreakers{Thresholds: []*clusterv3.CircuitBreakers_Thresholds{limits}},
 		Name:                 mesh.AgentCluster,
 		ConnectTimeout:       durationpb.New(time.Second),
 		ClusterDiscoveryType: &clusterv3.Cluster_Type{Type: clusterv3.Cluster_STATIC},

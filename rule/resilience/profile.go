@@ -7,6 +7,8 @@ import (
 	clusterv3 "github.com/envoyproxy/go-control-plane/envoy/config/cluster/v3"
 	corev3 "github.com/envoyproxy/go-control-plane/envoy/config/core/v3"
 	httpv3 "github.com/envoyproxy/go-control-plane/envoy/extensions/upstreams/http/v3"
+
+	"isthmus.dev/isthmus/internal/ping"
 )
 
 // Profile selects when a proxy gives up on a silent peer and ends the requests in flight to it. Under every profile the
@@ -24,7 +26,7 @@ const (
 
 const (
 	// GiveUpTimeout is how long a peer may be silent under the Patient profile.
-	GiveUpTimeout = 8 * time.Second
+	GiveUpTimeout = ping.Timeout
 	// GatewayAddressTimeout limits the TCP handshake with one of several gateway addresses. It allows for one lost SYN,
 	// and leaves time to try the next address before GiveUpTimeout.
 	GatewayAddressTimeout = 2500 * time.Millisecond

@@ -17,7 +17,7 @@ import (
 	"isthmus.dev/isthmus/test/internal/traffic"
 )
 
-// TestLostPathEndsBusySessions needs root or `unshare -Ur`, and Linux 6.15. ISTHMUS_PAUSE sets how long its reader pauses.
+// TestLostPathEndsBusySessions needs root or `unshare -Ur`. ISTHMUS_PAUSE sets how long its reader pauses.
 func TestLostPathEndsBusySessions(t *testing.T) {
 	t.Parallel()
 	pause, err := time.ParseDuration(cmp.Or(os.Getenv("ISTHMUS_PAUSE"), "150s"))
@@ -55,7 +55,7 @@ func TestLostPathEndsBusySessions(t *testing.T) {
 			db.host+", trafficPolicy: {connectionPool: {tcp: {tcpKeepalive: {time: 10s, interval: 5s, probes: 4}}}}}}")
 	}
 	eventually(t, time.Minute, func() string {
-		if !strings.Contains(pod.Envoy(t, "/config_dump?resource=dynamic_listeners"), "keepalive-10-5-4") {
+		if !strings.Contains(pod.Envoy(t, "/config_dump?resource=dynamic_active_clusters"), `"keepalive_probes": 4`) {
 			return "the client's sidecar lacks the rule"
 		}
 		return ""
@@ -190,7 +190,7 @@ func awaitEnds(t *testing.T, ends []*sessionEnd) {
 	for _, end := range ends {
 		eventually(t, 4*time.Minute, func() string {
 			if end.ended.Load() == nil {
-				return end.name + " still waits; without a rule, ending it needs Linux 6.15"
+				return end.name + " still waits"
 			}
 			return ""
 		})

@@ -28,6 +28,7 @@ import (
 	"isthmus.dev/isthmus/internal/version"
 	"isthmus.dev/isthmus/mesh/traffic"
 	"isthmus.dev/isthmus/proxy/bootstrap"
+	"isthmus.dev/isthmus/proxy/internal/reset"
 )
 
 // bootstrapFile is what Envoy starts with, in the state folder, for people to read.
@@ -86,6 +87,7 @@ func minor(v string) string { return v[:strings.LastIndex(v, ".")] }
 type Config struct {
 	Path        string           // of the Envoy binary
 	Bootstrap   bootstrap.Config // New sets its Descriptors and Memory
+	Reset       reset.Socket     // empty for none
 	StateDir    string           // receives the bootstrap file
 	Concurrency int              // worker threads; 0 means 1
 	LogLevel    string           // empty means the bootstrap package's default
@@ -124,6 +126,9 @@ func New(cfg Config) (*Supervisor, error) {
 	b, err := bootstrap.New(cfg.Bootstrap)
 	if err != nil {
 		return nil, hint.Wrap(err, "choose a shorter socket directory (--run) or instance name")
+	}
+	if cfg.Reset != "" {
+		b.StaticResources.Listeners = append(b.StaticResources.Listeners, cfg.Reset.Listener())
 	}
 	limits := bootstrap.LimitsOf(cfg.Bootstrap.Kind, descriptors)
 	cfg.Log.Info("envoy's limits", "descriptors", descriptors, "connections", limits.Connections, "inbound", limits.Inbound)

@@ -4,7 +4,6 @@
 // loopback address, however, so each hop has a guard:
 //
 //   - Envoy to the agent: the listener of [Network.Listen] asks the kernel who owns the client's socket.
-//   - Envoy to itself: the listeners of [Egress] have the agent ask that.
 //   - The agent to Envoy: these listeners pass a connection on before a network filter could run, so a [Gate] has the kernel
 //     keep all other clients from them.
 //
@@ -111,10 +110,4 @@ func EnvoyAddress(at netip.AddrPort) *corev3.Address {
 	return &corev3.Address{Address: &corev3.Address_SocketAddress{SocketAddress: &corev3.SocketAddress{
 		Address: at.Addr().String(), PortSpecifier: &corev3.SocketAddress_PortValue{PortValue: uint32(at.Port())},
 	}}}
-}
-
-// fromEnvoy returns an invalid address for anything but an IP address and a port.
-func fromEnvoy(a *corev3.Address) netip.AddrPort {
-	ip, _ := netip.ParseAddr(a.GetSocketAddress().GetAddress())
-	return netip.AddrPortFrom(ip, uint16(a.GetSocketAddress().GetPortValue()))
 }

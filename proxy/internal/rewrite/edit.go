@@ -16,3 +16,10 @@ func Edit[M proto.Message](packed *anypb.Any, m M, change func(M)) {
 		packed.Value = value
 	}
 }
+
+// Pack wraps a message that was decoded, or whose strings are constant, with the encoding of [Edit].
+func Pack(m proto.Message) *anypb.Any {
+	a := &anypb.Any{}
+	_ = anypb.MarshalFrom(a, m, proto.MarshalOptions{Deterministic: true}) // fails only on invalid UTF-8
+	return a
+}

@@ -2,7 +2,10 @@ package suspect
 
 import (
 	"bytes"
+	"net/netip"
 	"slices"
+	"strings"
+	"time"
 
 	accesslogconfigv3 "github.com/envoyproxy/go-control-plane/envoy/config/accesslog/v3"
 	listenerv3 "github.com/envoyproxy/go-control-plane/envoy/config/listener/v3"
@@ -10,13 +13,23 @@ import (
 	grpclogv3 "github.com/envoyproxy/go-control-plane/envoy/extensions/access_loggers/grpc/v3"
 	routerv3 "github.com/envoyproxy/go-control-plane/envoy/extensions/filters/http/router/v3"
 	hcmv3 "github.com/envoyproxy/go-control-plane/envoy/extensions/filters/network/http_connection_manager/v3"
-	"google.golang.org/protobuf/types/known/anypb"
+	tracingv3 "github.com/envoyproxy/go-control-plane/envoy/type/tracing/v3"
+	"google.golang.org/protobuf/types/known/durationpb"
 
+	"isthmus.dev/isthmus/proxy/internal/rewrite"
 	"isthmus.dev/isthmus/xds"
 )
 
 // AttemptLogName is the access log in which Envoy reports the attempts of HTTP requests that may have reached no application.
+// It also has those that are slow, and those that have waited for a new connection.
 const AttemptLogName = "attempts"
+
+const (
+	// Envoy reports an open attempt at each slowAfter, up to the age of slowUntil.
+	slowAfter, slowUntil = 3 * time.Second, 10 * time.Second
+	// upstreamTag has the fields of upstreamFormat.
+	upstreamTag, upstreamFormat = "upstream", "%UPSTREAM_HOST% %UPSTREAM_REMOTE_ADDRESS% %UPSTREAM_PROTOCOL% %UPSTREAM_CLUSTER_RAW%"
+)
 
 // Names from package rule/resilience, which the agent does not link.
 const (
@@ -33,63 +46,81 @@ type failure struct {
 	connected bool
 }
 
+// upstream is where an attempt was sent.
+type upstream struct {
+	// endpoint has only an address if it is not a slot.
+	endpoint
+	// connection is unknown behind an internal listener.
+	connection   ends
+	envoyCluster string
+	http2        bool
+}
+
+func upstreamOf(c *dataaccesslogv3.AccessLogCommon) (u upstream) {
+	fields := strings.Fields(c.GetCustomTags()[upstreamTag])
+	if len(fields) != 4 {
+		return u
+	}
+	u.address, _ = netip.ParseAddrPort(fields[0])
+	if internal, ok := strings.CutPrefix(fields[0], "envoy://"); ok {
+		listener, id, _ := strings.Cut(internal, "/")
+		u.endpoint, _ = slotAt(listener, id)
+	}
+	u.connection.local = addressOf(c.GetUpstreamLocalAddress())
+	u.connection.remote, _ = netip.ParseAddrPort(fields[1])
+	u.http2, u.envoyCluster = fields[2] == "HTTP/2", fields[3]
+	return u
+}
+
 // failureOf reports false for an application's own response.
 func failureOf(entry *dataaccesslogv3.HTTPAccessLogEntry) (failure, bool) {
 	c := entry.GetCommonProperties()
 	_, unreached := entry.GetResponse().GetResponseHeaders()[unreachedHeader]
-	f := failure{peer: peer{address: addressOf(c.GetUpstreamRemoteAddress())}, connected: unreached}
-	if internal := c.GetUpstreamRemoteAddress().GetEnvoyInternalAddress(); internal != nil {
-		f.peer = slotAt(internal)
-	}
-	return f, unreached || c.GetResponseFlags().GetUpstreamConnectionFailure()
+	return failure{peer: upstreamOf(c).peer, connected: unreached}, unreached || c.GetResponseFlags().GetUpstreamConnectionFailure()
 }
 
 // hasRetries rules out most other listeners without decoding them.
 func hasRetries(r xds.Resource) bool { return bytes.Contains(r.Body.GetValue(), []byte(retryFilter)) }
 
 // withAttemptLog adds the access log [AttemptLogName] to a listener's routers. The agent adds it for the reason at [withSlotLog].
-func withAttemptLog(r xds.Resource) (xds.Resource, error) {
+func withAttemptLog(r xds.Resource, gateway bool) (xds.Resource, error) {
 	l := &listenerv3.Listener{}
 	if err := r.Body.UnmarshalTo(l); err != nil {
 		return r, err
 	}
+	undeclared := gateway || bytes.Contains(r.Body.GetValue(), []byte("HttpInspector"))
 	for _, chain := range append(slices.Clip(l.FilterChains), l.DefaultFilterChain) {
 		for _, f := range chain.GetFilters() {
-			if err := logAttempts(f.GetTypedConfig()); err != nil {
-				return r, err
-			}
+			rewrite.Edit(f.GetTypedConfig(), &hcmv3.HttpConnectionManager{}, func(manager *hcmv3.HttpConnectionManager) {
+				for _, f := range manager.HttpFilters {
+					rewrite.Edit(f.GetTypedConfig(), &routerv3.Router{}, func(router *routerv3.Router) { logAttempts(router, undeclared) })
+				}
+			})
 		}
 	}
 	return xds.New(r.Name, l)
 }
 
-// logAttempts changes a network filter if it is a connection manager whose router retries.
-func logAttempts(filter *anypb.Any) error {
-	manager, router := &hcmv3.HttpConnectionManager{}, &routerv3.Router{}
-	if !filter.MessageIs(manager) {
-		return nil
+// logAttempts changes a router that retries. If it may lead to ports without a declared protocol, whose slots are direct, only
+// its attempts show which slot a connection is for. The first of them has waited for the handshake.
+func logAttempts(router *routerv3.Router, undeclared bool) {
+	if len(router.UpstreamHttpFilters) == 0 {
+		return
 	}
-	if err := filter.UnmarshalTo(manager); err != nil {
-		return err
+	ended := ofType(dataaccesslogv3.AccessLogType_UpstreamEnd)
+	for _, other := range router.UpstreamLog {
+		other.Filter = both(ended, other.Filter)
 	}
-	for _, f := range manager.HttpFilters {
-		if f.GetTypedConfig().UnmarshalTo(router) != nil || len(router.UpstreamHttpFilters) == 0 {
-			continue
-		}
-		config, err := anypb.New(&grpclogv3.HttpGrpcAccessLogConfig{
-			CommonConfig: toAgent(AttemptLogName), AdditionalResponseHeadersToLog: []string{unreachedHeader},
-		})
-		if err != nil {
-			return err
-		}
-		router.UpstreamLog = append(router.UpstreamLog, &accesslogconfigv3.AccessLog{
-			Name: "isthmus.failures", ConfigType: &accesslogconfigv3.AccessLog_TypedConfig{TypedConfig: config}, Filter: orFailed(unavailable()),
-		})
-		if err := repack(f.GetTypedConfig(), router); err != nil {
-			return err
-		}
+	router.UpstreamLogOptions = &routerv3.Router_UpstreamAccessLogOptions{
+		FlushUpstreamLogOnUpstreamStream: undeclared, UpstreamLogFlushInterval: durationpb.New(slowAfter),
 	}
-	return repack(filter, manager)
+	config := &grpclogv3.HttpGrpcAccessLogConfig{CommonConfig: toAgent(AttemptLogName), AdditionalResponseHeadersToLog: []string{unreachedHeader}}
+	config.CommonConfig.CustomTags = []*tracingv3.CustomTag{{Tag: upstreamTag, Type: &tracingv3.CustomTag_Value{Value: upstreamFormat}}}
+	router.UpstreamLog = append(router.UpstreamLog, accessLog("isthmus.failures", config, anyOf(
+		both(ended, anyOf(unavailable(), failed())),
+		both(ofType(dataaccesslogv3.AccessLogType_UpstreamPeriodic), aged(accesslogconfigv3.ComparisonFilter_LE, slowUntil)),
+		both(ofType(dataaccesslogv3.AccessLogType_UpstreamPoolReady), aged(accesslogconfigv3.ComparisonFilter_GE, time.Millisecond)),
+	)))
 }
 
 // unavailable selects 503 as well, because Envoy derives a gRPC status from the HTTP status. Only a CEL filter could test the

@@ -10,9 +10,9 @@ import (
 
 	"isthmus.dev/isthmus/mesh"
 	"isthmus.dev/isthmus/proxy/internal/deadport"
+	"isthmus.dev/isthmus/proxy/internal/direct"
 	"isthmus.dev/isthmus/proxy/internal/dualstack"
 	"isthmus.dev/isthmus/proxy/internal/jointags"
-	"isthmus.dev/isthmus/proxy/internal/loopback"
 	"isthmus.dev/isthmus/proxy/internal/rewrite"
 	"isthmus.dev/isthmus/proxy/internal/sessionlog"
 	"isthmus.dev/isthmus/proxy/internal/upstreamlimit"
@@ -24,9 +24,8 @@ import (
 
 // sidecarSteps returns a function that makes the steps of a sidecar. They share what does not follow from the configuration.
 func sidecarSteps(s *sidecar) func(*Detector, *websocket.Twins) *rewrite.Driver {
-	egress := loopback.NewEgress(loopback.Network{Port: 15053})
 	return func(d *Detector, twins *websocket.Twins) *rewrite.Driver {
-		return rewrite.New(slices.Concat(dualstack.New(mesh.Sidecar, quiet).Steps(), d.Steps(), egress.Steps(), deadport.New(quiet).Steps(),
+		return rewrite.New(slices.Concat(dualstack.New(mesh.Sidecar, quiet).Steps(), d.Steps(), direct.New("", d).Steps(), deadport.New(quiet).Steps(),
 			s.loader.Steps(), twins.Steps(), upstreamlimit.New(1000).Steps(), sessionlog.Steps(), jointags.Steps())...)
 	}
 }
@@ -101,7 +100,7 @@ func followsTheChange(t *testing.T, s *sidecar) {
 		loaded := withHost(state, hosts)
 		s.serve(t, xdsproxy.Config{
 			Tunnels: &seen, Suspects: detector, Demand: s.loader, DeadPorts: deadport.New(quiet), Upstreams: upstreamlimit.New(1000),
-			Families: dualstack.New(mesh.Sidecar, quiet), Loopback: loopback.NewEgress(loopback.Network{Port: 15053}), PortOffset: portOffset,
+			Families: dualstack.New(mesh.Sidecar, quiet), Direct: direct.New("", detector), PortOffset: portOffset,
 		}, state, loaded, assign(t, loaded, meshtest.ClusterName(ledgerHost, 9001), ledgerPod+":1"))
 		return seen[1:]
 	}

@@ -24,7 +24,6 @@ import (
 	"isthmus.dev/isthmus/proxy/internal/deadport"
 	"isthmus.dev/isthmus/proxy/internal/dualstack"
 	"isthmus.dev/isthmus/proxy/internal/gatewaysecrets"
-	"isthmus.dev/isthmus/proxy/internal/loopback"
 	"isthmus.dev/isthmus/proxy/internal/parking"
 	"isthmus.dev/isthmus/proxy/internal/proxytest"
 	"isthmus.dev/isthmus/proxy/internal/rewrite"
@@ -76,8 +75,8 @@ func hubState() xds.State {
 	return stateOf(translate.Gateway(hubTrust(), true, options))
 }
 
-func leadsOverLoopback(t *testing.T, s *sidecar) {
-	const host, port = "queue.shop.svc.clusterset.local", 15053
+func connectsTCPSlots(t *testing.T, s *sidecar) {
+	const host = "queue.shop.svc.clusterset.local"
 	s.west.Apply("{apiVersion: v1, kind: Service, metadata: {name: queue, namespace: shop}, " +
 		"spec: {selector: {app: queue}, ports: [{name: tcp, port: 9001}]}}")
 	s.west.Apply("{apiVersion: multicluster.x-k8s.io/v1alpha1, kind: ServiceExport, metadata: {name: queue, namespace: shop}}")
@@ -88,15 +87,19 @@ func leadsOverLoopback(t *testing.T, s *sidecar) {
 		return len(within[*corev3.EnvoyInternalAddress](r)) > 0 && len(dangling(state, translate.OwnCertificate, translate.SystemSecret)) == 0
 	})
 	s.history = append(s.history, sent)
-	served := s.serve(t, xdsproxy.Config{Loopback: loopback.NewEgress(loopback.Network{Port: port})}, sent)
+	served := s.serveDirect(t, &marks{}, sent)
 	if changed, _ := xds.Diff(sent, served, xds.EndpointType); !slices.Equal(changed, []string{meshtest.ClusterName(host, 9001)}) {
 		t.Fatalf("the load assignments %q are changed, want only that of the TCP port", changed)
 	}
-	to := within[*corev3.SocketAddress](of(served, xds.EndpointType, host)[0])
-	if len(to) == 0 {
-		t.Fatal("the slot has no loopback address")
+	if got := dialled(of(served, xds.EndpointType, host)[0]); !slices.Equal(got, []string{s.west.Gateway()}) {
+		t.Errorf("the slot connects to %q, want the gateway", got)
 	}
-	listenerAt(t, served, netip.MustParseAddr(to[0].Address), port)
+	if meshtest.EnvoyCluster(served, meshtest.ClusterName(host, 9001)).GetUpstreamConnectionOptions().GetHappyEyeballsConfig() == nil {
+		t.Error("Envoy tries the slot's internal address first")
+	}
+	if missing := dangling(served); len(missing) > 0 {
+		t.Errorf("the configuration lacks %q", missing)
+	}
 }
 
 func closesDeadPort(t *testing.T, s *sidecar) {

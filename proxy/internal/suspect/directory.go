@@ -71,7 +71,7 @@ func (d *directory) stranded(at ends) (target, bool) {
 	if len(addresses) == 0 || slices.Contains(addresses, at.remote) {
 		return target{}, false
 	}
-	return d.find(slot)
+	return d.find(slot.peer)
 }
 
 // find also finds a gateway by its address alone.

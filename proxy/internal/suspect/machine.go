@@ -70,14 +70,15 @@ type marks struct {
 
 // machine decides which peers to probe and which to suspect. It reads no clock and opens no socket.
 type machine struct {
-	peers     peers
-	waits     map[ends]*wait
-	watched   map[peer]*watch
-	moves     map[peer]move
-	stranded  map[ends]bool // their slots were reconnected
-	sent      uint64        // by all sockets at the last scan
-	inUse     bool          // they sent more than PINGs
-	unchanged bool          // since the last call of marks
+	peers      peers
+	waits      map[ends]*wait
+	watched    map[peer]*watch
+	moves      map[peer]move
+	stranded   map[ends]bool          // their slots were reconnected
+	supervised map[uint64]*supervised // by cookie
+	sent       uint64                 // by all sockets at the last scan
+	inUse      bool                   // they sent more than PINGs
+	unchanged  bool                   // since the last call of marks
 }
 
 // wait is a connection that has received nothing since it was first seen waiting.
@@ -98,10 +99,14 @@ type watch struct {
 	probed   time.Time // when the last probe began
 	probing  bool
 	answered bool // the last probe
+	timedOut bool // the last probe that has ended
 	verdict  verdict
 	since    time.Time // when it became a suspect
 	trusted  time.Time // see trustFor
 	rtt      time.Duration
+	// silent is when the silence began that made it a suspect, or that the running probe tests if doubted is set.
+	silent  time.Time
+	doubted bool
 	// failed is set from a failure until the next probe starts.
 	failed bool
 	// refusing is set from then until a probe is accepted or has to wait.
@@ -117,6 +122,13 @@ type move struct {
 
 func newMachine(p peers) *machine {
 	return &machine{peers: p, waits: map[ends]*wait{}, watched: map[peer]*watch{}, moves: map[peer]move{}, unchanged: true}
+}
+
+func (m *machine) watch(p peer) *watch {
+	if m.watched[p] == nil {
+		m.watched[p] = &watch{}
+	}
+	return m.watched[p]
 }
 
 // waiting reports whether a live sidecar would reply on the connection within a round trip.
@@ -144,6 +156,9 @@ func (m *machine) scan(now time.Time, sockets []socket) (probes []probe) {
 	}
 	m.inUse, m.sent = sent-m.sent > pingBytes*uint64(len(sockets)), sent // a decrease wraps around: connections came and went
 	for at, w := range m.waits {
+		if len(w.targets) == 1 && w.targets[0].peer.isGateway() && len(m.peers.behind(at)) > 1 { // its slot has become known
+			w.probed, w.targets, w.settled = time.Time{}, nil, false
+		}
 		switch {
 		case w.settled || w.probed.IsZero():
 			if !open[at] {
@@ -182,7 +197,7 @@ func (m *machine) question(now time.Time, at ends, w *wait) (probes []probe) {
 	}
 	server := targets[len(targets)-1]
 	if server.serverName == "" && !w.connecting || w.received > 0 && !server.pooled {
-		w.settled = true
+		w.settled, w.targets = true, targets
 		return nil
 	}
 	if known := m.watched[server.peer]; known != nil && w.received > 0 && now.Before(known.trusted) {
@@ -196,11 +211,7 @@ func (m *machine) question(now time.Time, at ends, w *wait) (probes []probe) {
 	}
 	w.probed, w.targets = now, targets
 	for _, t := range targets {
-		known := m.watched[t.peer]
-		if known == nil {
-			known = &watch{}
-			m.watched[t.peer] = known
-		}
+		known := m.watch(t.peer)
 		known.rtt = max(known.rtt, w.rtt)
 		if !known.probing && now.Sub(known.probed) >= probeSpacing {
 			probes = append(probes, known.start(now, t))
@@ -217,11 +228,7 @@ func (m *machine) failed(now time.Time, f failure) []probe {
 	if !ok {
 		return nil
 	}
-	known := m.watched[t.peer]
-	if known == nil {
-		known = &watch{}
-		m.watched[t.peer] = known
-	}
+	known := m.watch(t.peer)
 	if known.verdict != cleared {
 		return nil
 	}
@@ -257,7 +264,7 @@ func (m *machine) judge(now time.Time, w *wait, sockets []socket) {
 		case known == nil || known.verdict != cleared:
 			return
 		case !known.answered:
-			known.verdict, known.since, m.unchanged = suspected, now, false
+			known.verdict, known.since, known.silent, m.unchanged = suspected, now, w.probed.Add(-probeAfter), false
 			if t.peer.isGateway() {
 				m.leave(now, t.peer, sockets)
 			}
@@ -330,12 +337,15 @@ func (m *machine) revisit(now time.Time) (probes []probe) {
 // probed takes the outcome of a probe. Only an answer ends a suspicion.
 func (m *machine) probed(r result) {
 	known := m.watched[r.peer]
-	known.probing, known.answered = false, r.answered
+	doubted := known.doubted
+	known.probing, known.doubted, known.answered, known.timedOut = false, false, r.answered, r.timedOut
 	switch {
 	case known.refusing && (r.refused || !r.answered && r.peer.isGateway()):
 		if known.verdict == cleared {
-			known.verdict, known.since, m.unchanged = suspected, known.probed, false
+			known.verdict, known.since, known.silent, m.unchanged = suspected, known.probed, known.probed, false
 		}
+	case doubted && r.timedOut && known.verdict == cleared:
+		known.verdict, known.since, m.unchanged = suspected, known.probed, false
 	case r.answered:
 		m.unchanged = m.unchanged && known.verdict == cleared
 		// A slot can have several pods, and its connection stays with the dead one.
@@ -369,7 +379,12 @@ func (m *machine) need() need {
 		}
 	}
 	for _, known := range m.watched {
-		if known.verdict != cleared || known.failed {
+		if known.verdict != cleared || known.failed || known.doubted {
+			return judging
+		}
+	}
+	for _, c := range m.supervised {
+		if !c.owed.IsZero() || !c.unacknowledged.IsZero() {
 			return judging
 		}
 	}

@@ -19,7 +19,7 @@ func (d pooledDirectory) stranded(at ends) (target, bool) {
 
 func TestSlotReconnectsOnceWhenItsGatewayAddressIsGone(t *testing.T) {
 	connection := socket{ends: ends{netip.MustParseAddrPort("10.0.0.9:4000"), gatewayAddress}, received: 1000}
-	d := &directory{slots: &slotTable{open: map[ends]peer{connection.ends: slot.peer}}}
+	d := &directory{slots: &slotTable{open: map[ends]endpoint{connection.ends: {peer: slot.peer}}}}
 	m, state := newMachine(pooledDirectory{d}), assign(t, xds.State{}, "reviews", "west/s0")
 	for _, step := range []struct {
 		why        string

@@ -11,6 +11,7 @@ import (
 	endpointv3 "github.com/envoyproxy/go-control-plane/envoy/config/endpoint/v3"
 
 	"isthmus.dev/isthmus/internal/xdsname"
+	"isthmus.dev/isthmus/proxy/internal/direct"
 	"isthmus.dev/isthmus/proxy/internal/rewrite"
 	"isthmus.dev/isthmus/xds"
 )
@@ -23,12 +24,12 @@ type overlay struct {
 }
 
 // addLog makes a listener report to the agent.
-func addLog(_ *rewrite.Call, r xds.Resource) (xds.Resource, error) {
+func (d *Detector) addLog(_ *rewrite.Call, r xds.Resource) (xds.Resource, error) {
 	switch {
 	case strings.HasPrefix(r.Name, xdsname.EgressPrefix):
 		return withSlotLog(r)
 	case hasRetries(r):
-		return withAttemptLog(r)
+		return withAttemptLog(r, d.cfg.Gateway)
 	}
 	return r, nil
 }
@@ -74,6 +75,21 @@ func (m *marks) unreachable(state xds.State) map[string]verdict {
 		}
 	}
 	return clusters
+}
+
+// Gateways implements direct.Detector. It prefers the addresses that are not suspected, and among equals IPv4.
+func (d *Detector) Gateways(state xds.State, member string) direct.Gateways {
+	groups := make(direct.Gateways, 2*abandoned)
+	for _, address := range gatewaysOf(state, member) {
+		if v := d.overlay.marks.suspects[peer{cluster: member, address: address}]; v != abandoned {
+			rank := 2 * v
+			if address.Addr().Is6() {
+				rank++
+			}
+			groups[rank] = append(groups[rank], address)
+		}
+	}
+	return groups
 }
 
 func (o *overlay) verdict(p peer) verdict {

@@ -1,25 +1,24 @@
 package suspect
 
 import (
+	"net/netip"
 	"strings"
 	"sync"
 
 	accesslogconfigv3 "github.com/envoyproxy/go-control-plane/envoy/config/accesslog/v3"
-	corev3 "github.com/envoyproxy/go-control-plane/envoy/config/core/v3"
 	listenerv3 "github.com/envoyproxy/go-control-plane/envoy/config/listener/v3"
 	dataaccesslogv3 "github.com/envoyproxy/go-control-plane/envoy/data/accesslog/v3"
 	grpclogv3 "github.com/envoyproxy/go-control-plane/envoy/extensions/access_loggers/grpc/v3"
 	tcpproxyv3 "github.com/envoyproxy/go-control-plane/envoy/extensions/filters/network/tcp_proxy/v3"
-	accesslogv3 "github.com/envoyproxy/go-control-plane/envoy/service/accesslog/v3"
-	"google.golang.org/protobuf/types/known/anypb"
 
 	"isthmus.dev/isthmus/internal/spill"
 	"isthmus.dev/isthmus/internal/xdsname"
+	"isthmus.dev/isthmus/proxy/internal/direct"
 	"isthmus.dev/isthmus/xds"
 )
 
 // LogName is the access log in which Envoy reports each connection to a gateway, and the slot that it is for.
-// It also has the connections that failed.
+// It also has the connections that failed, and those of direct slots that are late.
 const LogName = "slots"
 
 // reconnectMark separates a slot's endpoint ID from the number of its reconnects.
@@ -27,32 +26,48 @@ const reconnectMark = "~"
 
 // slotTable maps connections to slots. The kernel knows only the gateway that they lead to.
 type slotTable struct {
-	mu sync.Mutex // guards both maps
+	mu sync.Mutex // guards the rest
 	// open were open at the last scan; recent have been reported since.
-	open, recent map[ends]peer
+	open, recent map[ends]endpoint
+	// late are the direct slots that have waited for a gateway since then.
+	late map[endpoint]netip.AddrPort
 }
 
-func (t *slotTable) add(message *accesslogv3.StreamAccessLogsMessage) {
+// endpoint is a slot under one of its IDs in Envoy. Each has its own connections.
+type endpoint struct {
+	peer
+	// id is empty for a guess, which ends with the handshake.
+	id string
+}
+
+func (t *slotTable) add(connection ends, slot endpoint) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if t.recent == nil {
-		t.recent = map[ends]peer{}
+		t.recent = map[ends]endpoint{}
 	}
-	for _, entry := range message.GetTcpLogs().GetLogEntry() {
-		c := entry.GetCommonProperties()
-		if isFailure(c) {
-			continue
-		}
-		slot := slotAt(c.GetDownstreamLocalAddress().GetEnvoyInternalAddress())
-		t.recent[ends{addressOf(c.GetUpstreamLocalAddress()), addressOf(c.GetUpstreamRemoteAddress())}] = slot
-	}
+	t.recent[connection] = slot
 }
 
-// slotAt returns the slot that has an address in Envoy's configuration. Its copies in other priorities are the same slot.
-func slotAt(internal *corev3.EnvoyInternalAddress) peer {
-	id, _, _ := strings.Cut(internal.GetEndpointId(), reconnectMark)
-	cluster := strings.TrimPrefix(internal.GetServerListenerName(), xdsname.EgressPrefix)
-	return peer{cluster: cluster, slot: strings.TrimRight(id, spill.CopyMark)}
+func (t *slotTable) addLate(slot endpoint, gateway netip.AddrPort) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if t.late == nil {
+		t.late = map[endpoint]netip.AddrPort{}
+	}
+	t.late[slot] = gateway
+}
+
+// slotAt returns the slot that has an address in Envoy's configuration, and the first gateway of a direct one.
+// Its copies in other priorities are the same slot.
+func slotAt(listener, id string) (_ endpoint, gateway netip.AddrPort) {
+	parts := strings.Split(id, direct.AddressMark)
+	if len(parts) > 1 {
+		gateway, _ = netip.ParseAddrPort(parts[1])
+	}
+	slot, _, _ := strings.Cut(parts[0], reconnectMark)
+	cluster := strings.TrimPrefix(strings.TrimPrefix(listener, xdsname.EgressPrefix), xdsname.DirectPrefix)
+	return endpoint{peer{cluster: cluster, slot: strings.TrimRight(slot, spill.CopyMark)}, id}, gateway
 }
 
 // isFailure reports whether an entry of [LogName] is for a connection that a gateway did not accept.
@@ -64,22 +79,32 @@ func isFailure(c *dataaccesslogv3.AccessLogCommon) bool {
 func (t *slotTable) retain(sockets []socket) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	if len(t.open) == 0 && len(t.recent) == 0 {
+	if len(t.open)+len(t.recent)+len(t.late) == 0 {
 		return
 	}
 	next := t.recent
 	if next == nil {
-		next = make(map[ends]peer, len(t.open))
+		next = make(map[ends]endpoint, len(t.open))
 	}
 	for _, s := range sockets {
-		if slot, ok := t.open[s.ends]; ok && next[s.ends].slot == "" {
+		if slot, ok := t.open[s.ends]; ok && next[s.ends].slot == "" && (slot.id != "" || s.received == 0) {
 			next[s.ends] = slot
 		}
+		// Envoy does not say which handshake is late. Any silent one will do, because only the slot's own probe can make it a suspect.
+		if s.received == 0 && next[s.ends].slot == "" {
+			for slot, gateway := range t.late {
+				if gateway == s.remote {
+					next[s.ends] = endpoint{peer: slot.peer}
+					delete(t.late, slot)
+					break
+				}
+			}
+		}
 	}
-	t.open, t.recent = next, nil
+	t.open, t.recent, t.late = next, nil, nil
 }
 
-func (t *slotTable) of(at ends) peer {
+func (t *slotTable) of(at ends) endpoint {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	return t.open[at]
@@ -92,10 +117,6 @@ func withSlotLog(r xds.Resource) (xds.Resource, error) {
 	if err := r.Body.UnmarshalTo(l); err != nil {
 		return r, err
 	}
-	config, err := anypb.New(&grpclogv3.TcpGrpcAccessLogConfig{CommonConfig: toAgent(LogName)})
-	if err != nil {
-		return r, err
-	}
 	for _, chain := range l.FilterChains {
 		for _, f := range chain.Filters {
 			proxy := &tcpproxyv3.TcpProxy{}
@@ -103,10 +124,7 @@ func withSlotLog(r xds.Resource) (xds.Resource, error) {
 				continue // another filter
 			}
 			proxy.AccessLogOptions = &tcpproxyv3.TcpProxy_TcpAccessLogOptions{FlushAccessLogOnConnected: true}
-			proxy.AccessLog = append(proxy.AccessLog, &accesslogconfigv3.AccessLog{
-				Name: "isthmus.slots", ConfigType: &accesslogconfigv3.AccessLog_TypedConfig{TypedConfig: config},
-				Filter: orFailed(connected()),
-			})
+			proxy.AccessLog = append(proxy.AccessLog, slotLog(anyOf(ofType(dataaccesslogv3.AccessLogType_TcpUpstreamConnected), failed())))
 			if err := f.GetTypedConfig().MarshalFrom(proxy); err != nil {
 				return r, err
 			}
@@ -115,9 +133,9 @@ func withSlotLog(r xds.Resource) (xds.Resource, error) {
 	return xds.New(r.Name, l)
 }
 
-func connected() *accesslogconfigv3.AccessLogFilter {
-	types := []dataaccesslogv3.AccessLogType{dataaccesslogv3.AccessLogType_TcpUpstreamConnected}
-	return &accesslogconfigv3.AccessLogFilter{FilterSpecifier: &accesslogconfigv3.AccessLogFilter_LogTypeFilter{
-		LogTypeFilter: &accesslogconfigv3.LogTypeFilter{Types: types},
-	}}
+func slotLog(filter *logFilter) *accesslogconfigv3.AccessLog {
+	return accessLog("isthmus.slots", &grpclogv3.TcpGrpcAccessLogConfig{CommonConfig: toAgent(LogName)}, filter)
 }
+
+// LateLog implements direct.Detector.
+func (d *Detector) LateLog() *accesslogconfigv3.AccessLog { return slotLog(nil) }

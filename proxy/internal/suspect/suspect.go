@@ -1,9 +1,10 @@
-// Package suspect steers a proxy's new requests away from peers that are silent or dead, without ending those in flight.
+// Package suspect steers a proxy's new requests away from peers that are silent or dead, and later gives up on those in flight.
 //
 // A [Detector] asks the kernel which of Envoy's connections wait for a reply (sockets.go), and probes their peers on
 // connections of its own (probe.go). A peer that answers neither is a suspect until a later probe succeeds (machine.go).
 // So is a peer that fails a request (attempts.go) and then refuses the probe.
 // Envoy learns of suspects through the endpoints that the agent serves to it (overlay.go), so no control plane is involved.
+// On the way to other clusters, the agent also replaces Envoy's PING timeout (takeover.go, giveup.go).
 // docs/design/routing.md#failure-detection gives the reasons.
 package suspect
 
@@ -15,12 +16,13 @@ import (
 	"sync/atomic"
 	"time"
 
-	accesslogv3 "github.com/envoyproxy/go-control-plane/envoy/service/accesslog/v3"
 	"golang.org/x/time/rate"
 
 	"isthmus.dev/isthmus/internal/bell"
 	"isthmus.dev/isthmus/proxy/internal/beat"
+	"isthmus.dev/isthmus/proxy/internal/reset"
 	"isthmus.dev/isthmus/proxy/internal/rewrite"
+	"isthmus.dev/isthmus/proxy/internal/tcptable"
 	"isthmus.dev/isthmus/xds"
 )
 
@@ -31,6 +33,10 @@ const maxFailures = 64
 type Config struct {
 	// Marked is set if probes need Envoy's packet mark to bypass the traffic redirection.
 	Marked bool
+	// Gateway is set for an ingress or egress gateway, whose listeners can lead to any port.
+	Gateway bool
+	// Reset ends Envoy's connections. If it is empty, Envoy gives up on silent peers by itself.
+	Reset reset.Socket
 	// IPv6 reports whether Envoy may have IPv6 connections. Listing them doubles the cost of a scan. It may be nil.
 	IPv6 func() bool
 	Log  *slog.Logger
@@ -38,18 +44,24 @@ type Config struct {
 
 // Detector finds the silent peers of one Envoy, which must run in the agent's network namespace.
 type Detector struct {
-	cfg     Config
-	config  atomic.Pointer[xds.State] // as the control plane sent it; nil before the first
-	marks   atomic.Pointer[marks]
-	changed bell.Bell
-	slots   slotTable
-	failed  chan failure
-	overlay overlay // owned by the Driver's goroutine
+	cfg           Config
+	config        atomic.Pointer[xds.State] // as the control plane sent it; nil before the first
+	marks         atomic.Pointer[marks]
+	changed       bell.Bell
+	slots         slotTable
+	failed        chan failure
+	overlay       overlay // owned by the Driver's goroutine
+	takeover      takeover
+	resetFailures rate.Sometimes
+
+	mu sync.Mutex // guards slow
+	// slow have been reported since the last scan.
+	slow []slowAttempt
 }
 
 // New returns a Detector that suspects no peer.
 func New(cfg Config) *Detector {
-	d := &Detector{cfg: cfg, failed: make(chan failure, maxFailures)}
+	d := &Detector{cfg: cfg, failed: make(chan failure, maxFailures), resetFailures: rate.Sometimes{Interval: time.Minute}}
 	d.marks.Store(&marks{})
 	return d
 }
@@ -61,7 +73,11 @@ func (d *Detector) Steps() []rewrite.Step {
 		d.config.Store(&state)
 		d.overlay.use(pass, d.marks.Load())
 	}
-	return []rewrite.Step{{Prepare: prepare, Each: rewrite.Funcs{xds.ListenerType: rewrite.Try(addLog), xds.EndpointType: d.overlay.mark}}}
+	steps := []rewrite.Step{{Prepare: prepare, Each: rewrite.Funcs{xds.ListenerType: rewrite.Try(d.addLog), xds.EndpointType: d.overlay.mark}}}
+	if d.cfg.Reset != "" && tcptable.Probe() == nil {
+		steps = append(steps, d.takeover.step())
+	}
+	return steps
 }
 
 // Watch signals when the steps would give another result, as bell.Bell.Watch does.
@@ -69,32 +85,6 @@ func (d *Detector) Watch(ctx context.Context) <-chan struct{} { return d.changed
 
 // Suspects returns the number of endpoints and gateway addresses that are suspected.
 func (d *Detector) Suspects() int { return len(d.marks.Load().suspects) }
-
-// Connected takes a message of the access log [LogName].
-func (d *Detector) Connected(message *accesslogv3.StreamAccessLogsMessage) {
-	d.slots.add(message)
-	for _, entry := range message.GetTcpLogs().GetLogEntry() {
-		if c := entry.GetCommonProperties(); isFailure(c) {
-			d.report(failure{peer: peer{address: addressOf(c.GetUpstreamRemoteAddress())}})
-		}
-	}
-}
-
-// Attempted takes a message of the access log [AttemptLogName].
-func (d *Detector) Attempted(message *accesslogv3.StreamAccessLogsMessage) {
-	for _, entry := range message.GetHttpLogs().GetLogEntry() {
-		if f, ok := failureOf(entry); ok {
-			d.report(f)
-		}
-	}
-}
-
-func (d *Detector) report(f failure) {
-	select {
-	case d.failed <- f:
-	default: // the next failure reports it again
-	}
-}
 
 // Run detects until ctx ends.
 func (d *Detector) Run(ctx context.Context) error {
@@ -130,7 +120,8 @@ func (d *Detector) Run(ctx context.Context) error {
 			}
 			start(m.failed(time.Now(), f))
 		case <-timer.C:
-			if sent := packetsSent(); m.need() != resting || sent != packets || time.Since(scanned) >= silentScanInterval {
+			slow := d.takeSlow()
+			if sent := packetsSent(); m.need() != resting || len(slow) > 0 || sent != packets || time.Since(scanned) >= silentScanInterval {
 				packets, scanned = sent, time.Now()
 			} else {
 				timer.Reset(beat.Aligned(idleScanInterval))
@@ -150,11 +141,26 @@ func (d *Detector) Run(ctx context.Context) error {
 			}
 			d.slots.retain(sockets)
 			start(m.scan(time.Now(), sockets))
+			if err == nil {
+				dead, doubts := m.supervise(time.Now(), sockets, slow, d.slots.of)
+				start(doubts)
+				if len(dead) > 0 {
+					probes.Go(func() { d.giveUp(ctx, dead) })
+				}
+			}
 			timer.Reset(pace.interval(m.need()))
 		}
 		if next, changed := m.marks(); changed {
 			d.publish(next)
 		}
+	}
+}
+
+func (d *Detector) giveUp(ctx context.Context, dead []reset.Target) {
+	if count, err := d.cfg.Reset.Reset(ctx, dead); count > 0 {
+		d.cfg.Log.Warn("closed connections to an unresponsive peer", "connections", count)
+	} else if err != nil && ctx.Err() == nil {
+		d.resetFailures.Do(func() { d.cfg.Log.Warn("cannot close connections to an unresponsive peer", "err", err) })
 	}
 }
 

@@ -50,6 +50,8 @@ func (l *Limiter) limit(_ *rewrite.Call, r xds.Resource) xds.Resource {
 		most = most/2 - most/16 // other hosts must still reach the same gateway
 	case options.GetExplicitHttpConfig().GetHttp2ProtocolOptions().GetMaxConcurrentStreams().GetValue() >= manyStreams:
 		return r
+	case c.GetUpstreamConnectionOptions().GetHappyEyeballsConfig() != nil:
+		most /= 2 // a slow handshake with a direct slot takes a socket for each of two gateways
 	}
 	for _, limits := range c.CircuitBreakers.Thresholds {
 		lower(limits.MaxConnections, most+slack)

@@ -7,7 +7,6 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"isthmus.dev/isthmus/proxy/internal/jointags"
-	"isthmus.dev/isthmus/proxy/internal/pathloss"
 	"isthmus.dev/isthmus/proxy/internal/rewrite"
 	"isthmus.dev/isthmus/proxy/internal/sessionlog"
 	"isthmus.dev/isthmus/xds"
@@ -57,10 +56,8 @@ func (p *publisher) rewrites() []namedRewrite {
 		{"keepalive", holdKeepalive(p.cfg.Kind, p.cfg.Log)},
 		// Marks the endpoints of silent peers.
 		{"suspect", p.cfg.Suspects},
-		// Gives connections to other clusters their host's keepalive. It copies the gateways with the marks of Suspects.
-		{"gatewaykeepalive", &pathloss.Gateways{}},
-		// Leads TCP to other clusters over loopback. It copies the listeners with the access log that Suspects adds.
-		{"loopback", p.cfg.Loopback},
+		// Connects the slots of TCP ports straight to the gateways. It follows Suspects, which knows them by their own names.
+		{"direct", p.cfg.Direct},
 		// Closes the inbound ports of a dead application.
 		{"deadport", p.cfg.DeadPorts},
 		// Fills in socket paths, copies wildcard hosts for their names, and sends undeclared ports through the relay.
@@ -72,8 +69,6 @@ func (p *publisher) rewrites() []namedRewrite {
 		{"websocket", &p.twins},
 		// Limits upstream connections to the file descriptors. It follows every rewrite that adds a cluster.
 		{"upstreamlimit", p.cfg.Upstreams},
-		// Ends busy connections whose path is lost. It also follows every rewrite that adds a cluster.
-		{"pathloss", p.cfg.PathLoss},
 		// Reports open streams, and the connections that Envoy cuts.
 		{"sessionlog", steps(sessionlog.Steps())},
 		// Joins the tags of request metrics, which saves Envoy CPU.

@@ -60,8 +60,7 @@ type Config struct {
 	// Suspects, DeadPorts and Secrets may be nil. rewrites.go has their purposes and their order.
 	Suspects, DeadPorts, Secrets Overlay
 	Demand                       Demand  // nil: the proxy requests every host
-	Loopback, Tunnels, Upstreams Rewrite // may be nil
-	PathLoss                     Rewrite // may be nil
+	Direct, Tunnels, Upstreams   Rewrite // may be nil
 	// Families adapts listeners and gateway addresses to the proxy's IP families. It may be nil.
 	Families Overlay
 	// SecretAPI returns where a sidecar reads the Secrets of its DestinationRules. It is nil outside Kubernetes.

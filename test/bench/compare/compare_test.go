@@ -64,12 +64,23 @@ func (one build) measure(b *testing.B, selected *regexp.Regexp, results *table) 
 	b.Cleanup(func() { run(b, isthmus, "demo", "down", "--dir", dir) })
 	run(b, isthmus, "demo", "up", "--detach", "--dir", dir, "--clusters", "3", "--no-app")
 	bed := testbed.New(b, dir)
-	for _, r := range rows(b, testbed.NewMesh(b, dir, rate)) {
+	cli := func(cluster, stdin string, args ...string) {
+		cmd := exec.Command(isthmus, append([]string{"--dir", dir, "--cluster", cluster}, args...)...)
+		cmd.Stdin = strings.NewReader(stdin)
+		if out, err := cmd.CombinedOutput(); err != nil {
+			b.Fatalf("%s: %v\n%s", cmd, err, out)
+		}
+	}
+	for _, r := range rows(b, testbed.NewMesh(b, dir, rate), cli) {
 		if !selected.MatchString(r.Name) {
 			continue
 		}
 		result := result{row: r.Name, build: one.name}
-		result.finished = b.Run(r.Name, func(b *testing.B) {
+		if r.prepare != nil {
+			r.Scenario = r.prepare()
+			r.Rate = limitedRate // each request can take a handshake
+		}
+		result.finished = b.Run(result.row, func(b *testing.B) {
 			r.play(b, bed, &result)
 			b.ReportMetric(b.Elapsed().Round(time.Second).Seconds(), "s")
 			b.ReportMetric(0, "ns/op")

@@ -1,6 +1,7 @@
 package compare
 
 import (
+	"sync"
 	"testing"
 	"time"
 
@@ -25,9 +26,11 @@ type row struct {
 	burst  traffic.Burst
 	// limited gives the sidecars of the client and of the victims a CPU limit.
 	limited bool
+	// prepare, if set, returns the scenario. What it adds to the demo would change the rows before it.
+	prepare func() testbed.Scenario
 }
 
-func rows(b *testing.B, m *testbed.Mesh) (all []row) {
+func rows(b *testing.B, m *testbed.Mesh, cli testbed.CLI) (all []row) {
 	add := func(group string, r row, scenarios ...testbed.Scenario) {
 		for _, r.Scenario = range scenarios {
 			r.Name, r.NoSessions = group+"/"+r.Name, r.limited || r.length == 0
@@ -48,17 +51,45 @@ func rows(b *testing.B, m *testbed.Mesh) (all []row) {
 	add("pods", row{length: brief}, pods...)
 	add("killed", row{length: brief}, m.Kills()...)
 	add("paused", row{length: brief}, named(b, m.Pauses(), "local-sidecar"))
-	add("frozen", row{length: long}, named(b, m.Freezes(), "gateway"), m.Partition())
+	add("frozen", row{length: long}, named(b, m.Freezes(), "gateway"), named(b, m.Freezes(), "remote-sidecar"), m.Partition())
+	add("link", row{length: brief}, append(m.Links(), named(b, m.SlowLinks(), "only-link"))...)
 	add("baseline", row{length: brief, limited: true}, m.NoFault())
 	add("pods", row{length: brief, limited: true}, named(b, pods, "all-drop"))
 	add("killed", row{length: brief, limited: true}, named(b, m.Kills(), "gateway"))
-	// The bursts are last, and the largest last of all, because a proxy that one overloads can take long to recover.
+	// The bursts follow the faults, and the largest is last, because a proxy that one overloads can take long to recover.
 	burst("http", traffic.HTTP, 500, true)
 	burst("tcp", traffic.TCP, 150, true)
 	burst("websocket", traffic.WebSocket, 500, true)
 	burst("http", traffic.HTTP, 3000, false)
 	burst("tcp", traffic.TCP, 1000, false)
 	burst("websocket", traffic.WebSocket, 3000, false)
+	return append(all, directRows(b, m, cli)...)
+}
+
+// directRows repeat faults on a port without a declared protocol, and with a new connection for each request on a TCP port.
+func directRows(b *testing.B, m *testbed.Mesh, cli testbed.CLI) (all []row) {
+	add := func(name string, r row, prepare func() testbed.Scenario) {
+		r.Name, r.prepare = name, prepare
+		all = append(all, r)
+	}
+	over := map[string]func() *testbed.Mesh{}
+	for _, port := range []string{"undeclared", "tcp"} {
+		mesh := sync.OnceValue(func() *testbed.Mesh { return m.Over(b, port, cli) })
+		over[port] = mesh
+		add(port+"/baseline", row{length: brief}, func() testbed.Scenario { return mesh().NoFault() })
+		for _, name := range []string{"gateway", "sidecar"} {
+			add(port+"/killed/"+name, row{length: brief}, func() testbed.Scenario { return named(b, mesh().Kills(), name) })
+		}
+		for _, name := range []string{"gateway", "remote-sidecar"} {
+			add(port+"/frozen/"+name, row{length: long}, func() testbed.Scenario { return named(b, mesh().Freezes(), name) })
+		}
+	}
+	second := sync.OnceValue(func() testbed.Scenario { return over["tcp"]().SecondAddress(b, cli) })
+	add("tcp/two-addresses/one-lost", row{length: long}, second)
+	add("tcp/two-addresses/burst", row{length: brief, burst: traffic.Burst{Protocol: traffic.TCP, Count: 1000}}, func() testbed.Scenario {
+		second()
+		return m.NoFault()
+	})
 	return all
 }
 

@@ -24,6 +24,8 @@ type Service struct {
 	Name string
 	// Preferred are the replicas that share the client's requests while nothing is wrong.
 	Preferred []*Pod
+	// reconnects is set if the mesh balances only connections, so that each request needs its own.
+	reconnects bool
 }
 
 // Mesh is a client in east and three services, in a demo started with `--clusters 3 --no-app`.

@@ -25,7 +25,7 @@ type Trial struct {
 func (s Scenario) Begin(tb testing.TB, baseline int) *Trial {
 	tb.Helper()
 	t := &Trial{scenario: s}
-	load := traffic.Config{Host: Host(s.Service.Name), Rate: s.Rate, Via: s.Victims[0].String()}
+	load := traffic.Config{Host: Host(s.Service.Name), Rate: s.Rate, Via: s.Victims[0].String(), Reconnects: s.Service.reconnects}
 	if !s.NoSessions {
 		load.Sessions = traffic.Busy()
 	}

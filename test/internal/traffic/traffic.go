@@ -30,6 +30,8 @@ type Config struct {
 	Host string
 	// Rate is the number of requests per second. Zero sends none.
 	Rate int
+	// Reconnects gives each request a new connection.
+	Reconnects bool
 	// LongPost, if set, sends one POST that takes the server this long, before the schedule starts.
 	LongPost time.Duration
 	// Sessions are held open from before the first request until after the last response.
@@ -73,7 +75,7 @@ func Run(ctx context.Context, cfg Config, report func(Event)) error {
 	report(Event{Started: true})
 	closeBurst := cfg.Burst.open(cfg.Host, func(r Request) { report(Event{Request: &r}) })
 	defer closeBurst()
-	client := &http.Client{Transport: &http.Transport{DialContext: dial, MaxIdleConnsPerHost: cfg.Rate}}
+	client := &http.Client{Transport: &http.Transport{DialContext: dial, MaxIdleConnsPerHost: cfg.Rate, DisableKeepAlives: cfg.Reconnects}}
 	defer client.CloseIdleConnections()
 	url := "http://" + address(cfg.Host, HTTPPort)
 	if cfg.LongPost > 0 {

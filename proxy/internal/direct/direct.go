@@ -1,0 +1,182 @@
+// Package direct connects the slots that carry TCP straight to their cluster's gateways.
+//
+// The control plane leads every slot through an internal listener, which turns a reset into a close and can lose a half-close.
+// Only an endpoint's first address must be unique, however, and Envoy can be made to try another one first. So a slot keeps an
+// internal address as its name, and lists gateways as its additional addresses. Envoy tries the internal one after the first
+// gateway has failed or has taken 300 ms. The listener there reports the slot to the agent and closes the connection, and Envoy
+// goes on to the second gateway. docs/design/routing.md#closes-and-resets gives the reasons.
+package direct
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"slices"
+	"strings"
+
+	accesslogv3 "github.com/envoyproxy/go-control-plane/envoy/config/accesslog/v3"
+	clusterv3 "github.com/envoyproxy/go-control-plane/envoy/config/cluster/v3"
+	corev3 "github.com/envoyproxy/go-control-plane/envoy/config/core/v3"
+	endpointv3 "github.com/envoyproxy/go-control-plane/envoy/config/endpoint/v3"
+	listenerv3 "github.com/envoyproxy/go-control-plane/envoy/config/listener/v3"
+	tlsv3 "github.com/envoyproxy/go-control-plane/envoy/extensions/transport_sockets/tls/v3"
+	"google.golang.org/protobuf/types/known/wrapperspb"
+
+	"isthmus.dev/isthmus/internal/xdsname"
+	"isthmus.dev/isthmus/proxy/internal/loopback"
+	"isthmus.dev/isthmus/proxy/internal/rewrite"
+	"isthmus.dev/isthmus/xds"
+)
+
+// AddressMark precedes each gateway address in a slot's endpoint ID. Envoy ignores new addresses of an ID that it knows.
+const AddressMark = ";"
+
+// maxKeepaliveTime, in seconds, keeps an idle connection known to the load balancers between clusters.
+const maxKeepaliveTime = 20
+
+// Detector is the agent's failure detection.
+type Detector interface {
+	// Gateways returns the addresses of a member that are worth trying, in groups of decreasing preference.
+	Gateways(state xds.State, member string) Gateways
+	// LateLog returns the access log for the slots whose first gateway has failed or is late.
+	LateLog() *accesslogv3.AccessLog
+}
+
+// Slots rewrites the configuration of one Envoy.
+type Slots struct {
+	detector Detector
+	instance string
+	names    resolver
+
+	// The Driver's goroutine owns the rest.
+	state xds.State
+	used  map[string]Gateways // by member
+}
+
+// New returns the rewrite for a proxy. Its name spreads the proxies of a cluster over a member's gateways.
+func New(instance string, d Detector) *Slots {
+	return &Slots{detector: d, instance: instance, used: map[string]Gateways{}}
+}
+
+// Steps implements xdsproxy.Rewrite.
+func (s *Slots) Steps() []rewrite.Step {
+	return []rewrite.Step{{Prepare: s.followGateways, Forget: s.names.forget, Each: rewrite.Funcs{
+		xds.ListenerType: rewrite.Try(s.listener), xds.ClusterType: rewrite.Try(s.cluster), xds.EndpointType: rewrite.Try(s.assignment),
+	}}}
+}
+
+// Watch signals when a gateway's DNS name has other addresses. The Detector signals its own changes.
+func (s *Slots) Watch(ctx context.Context) <-chan struct{} { return s.names.changed.Watch(ctx) }
+
+// Run resolves the DNS names of Istio's gateways until ctx ends.
+func (s *Slots) Run(ctx context.Context) error { return s.names.run(ctx) }
+
+func (s *Slots) gatewaysOf(member string) Gateways {
+	return append(s.detector.Gateways(s.state, member), s.names.addresses(xdsname.GatewayPrefix+member))
+}
+
+// followGateways redoes the slots of each member whose gateways have changed.
+func (s *Slots) followGateways(pass *rewrite.Pass) {
+	s.state = pass.State
+	for member, before := range s.used {
+		if slices.EqualFunc(before, s.gatewaysOf(member), slices.Equal) {
+			continue
+		}
+		delete(s.used, member)
+		for _, typeURL := range []string{xds.ClusterType, xds.EndpointType} {
+			for r := range pass.State.All(typeURL) {
+				if bytes.Contains(r.Body.GetValue(), []byte(xdsname.EgressPrefix+member)) {
+					pass.Redo(typeURL, r.Name)
+				}
+			}
+		}
+	}
+}
+
+// listener adds one for each member, used or not, so that it precedes the slots that need it.
+func (s *Slots) listener(call *rewrite.Call, r xds.Resource) (xds.Resource, error) {
+	member, ok := strings.CutPrefix(r.Name, xdsname.EgressPrefix)
+	if !ok {
+		return r, nil
+	}
+	name := xdsname.DirectPrefix + member
+	late, err := xds.New(name, &listenerv3.Listener{
+		Name: name, FilterChains: []*listenerv3.FilterChain{{}}, AccessLog: []*accesslogv3.AccessLog{s.detector.LateLog()},
+		ListenerSpecifier: &listenerv3.Listener_InternalListener{InternalListener: &listenerv3.Listener_InternalListenerConfig{}},
+	})
+	if err == nil {
+		call.Add(late)
+	}
+	return r, err
+}
+
+// cluster makes an Envoy cluster that can have slots try a gateway first.
+func (s *Slots) cluster(_ *rewrite.Call, r xds.Resource) (xds.Resource, error) {
+	c := &clusterv3.Cluster{}
+	if err := r.Body.UnmarshalTo(c); err != nil {
+		return r, err
+	}
+	switch {
+	case strings.HasPrefix(r.Name, xdsname.GatewayPrefix):
+		s.names.follow(c)
+		return r, nil
+	case strings.HasPrefix(r.Name, xdsname.PodsPrefix):
+		s.connect(c.LoadAssignment, true)
+	case !takesSlots(c):
+		return r, nil
+	}
+	c.UpstreamConnectionOptions = cmp.Or(c.UpstreamConnectionOptions, &clusterv3.UpstreamConnectionOptions{})
+	c.UpstreamConnectionOptions.HappyEyeballsConfig = &clusterv3.UpstreamConnectionOptions_HappyEyeballsConfig{
+		FirstAddressFamilyVersion: clusterv3.UpstreamConnectionOptions_V4,
+	}
+	if k := c.UpstreamConnectionOptions.TcpKeepalive; k != nil && (k.KeepaliveTime == nil || k.KeepaliveTime.Value > maxKeepaliveTime) {
+		k.KeepaliveTime = wrapperspb.UInt32(maxKeepaliveTime)
+	}
+	return xds.New(r.Name, c)
+}
+
+// takesSlots reports whether a cluster takes the SNI name from its endpoints, as only slots need.
+func takesSlots(c *clusterv3.Cluster) bool {
+	sockets := []*corev3.TransportSocket{c.TransportSocket}
+	for _, match := range c.TransportSocketMatches {
+		sockets = append(sockets, match.TransportSocket)
+	}
+	return c.GetType() == clusterv3.Cluster_EDS && slices.ContainsFunc(sockets, func(socket *corev3.TransportSocket) bool {
+		tls := &tlsv3.UpstreamTlsContext{}
+		return socket.GetTypedConfig().UnmarshalTo(tls) == nil && tls.AutoHostSni
+	})
+}
+
+func (s *Slots) assignment(_ *rewrite.Call, r xds.Resource) (xds.Resource, error) {
+	a := &endpointv3.ClusterLoadAssignment{}
+	if !bytes.Contains(r.Body.GetValue(), []byte(xdsname.OpaqueKey)) {
+		return r, nil
+	}
+	if err := r.Body.UnmarshalTo(a); err != nil {
+		return r, err
+	}
+	s.connect(a, false)
+	return xds.New(r.Name, a)
+}
+
+// connect gives gateways to all slots, or to those that are marked as TCP. Without a usable gateway, a slot stays as it is.
+func (s *Slots) connect(a *endpointv3.ClusterLoadAssignment, all bool) {
+	for _, group := range a.GetEndpoints() {
+		for _, slot := range group.LbEndpoints {
+			e := slot.GetEndpoint()
+			name := e.GetAddress().GetEnvoyInternalAddress()
+			member, remote := strings.CutPrefix(name.GetServerListenerName(), xdsname.EgressPrefix)
+			if _, marked := slot.GetMetadata().GetFilterMetadata()[xdsname.OpaqueKey]; !remote || !all && !marked {
+				continue
+			}
+			if s.used[member] == nil {
+				s.used[member] = s.gatewaysOf(member)
+			}
+			for _, at := range s.used[member].choose(s.instance + name.EndpointId) {
+				name.AddressNameSpecifier = &corev3.EnvoyInternalAddress_ServerListenerName{ServerListenerName: xdsname.DirectPrefix + member}
+				name.EndpointId += AddressMark + at.String()
+				e.AdditionalAddresses = append(e.AdditionalAddresses, &endpointv3.Endpoint_AdditionalAddress{Address: loopback.EnvoyAddress(at)})
+			}
+		}
+	}
+}
