@@ -23,8 +23,8 @@ RACE := ./discovery/etcd/... ./controlplane/world/... ./controlplane/allocate/co
 # The part of RACE that continuous integration runs. These link neither etcd nor Kubernetes clients, which take minutes to compile again.
 RACE_SHORT := ./federation/tunnel/... ./federation/gossip/... ./federation/streams/... ./xds/... ./proxy/dns/... ./proxy/internal/ondemand \
 	./proxy/internal/relay ./controlplane/world ./controlplane/xdsserver ./controlplane/proxies ./controlplane/allocate/commit
-# The end-to-end tests that take minutes each. make test-all runs them.
-LONG := ^Test(Rules|FailoverOfEveryCall|Dashboard|DashboardExplainsIncidents|Guides|Rotation|ChangeUnderLoad|StandsStill|Upgrade|RotationGoesOn|LongTCP|LostPathEndsBusySessions|DirectSlotsUnderFaults|OnlyDeadConnectionsAreGivenUp|NewConnectionsNeedNoAgent|Collector|CollectorTakes|Databases|SlowPeerLosesNothing|RollingRestartFailsNoRequest|SlowPostOutlastsDefaultTimers|BackupAndRestore|SessionsSurviveIdleLimit|ShopUnderFaults|SilentPeerIsAvoidedButNotCut|ObjectThatEnvoyRejectsFailsAlone|GlobalNames|ClusterDrain|Flood|WebSockets|WebSocketBursts|EnvoyStillHasBugs|Books|CorporateCA|UpgradeConstrainsCorporateCA|LongAbsenceOfTheAuthority|RestoredAuthorityDeniesMembersUntilConfirmed|TransferBesideAnOlderRelease|SharedDashboard|HealthReportsDenialsAndCauses|SuggestedPolicyAdmitsObservedClients|FortyControlPlanes|OlderMembersWorkInEachMode|IPv6AtGateways|TunnelSurvivesFaults|ClusterBehindNAT|BridgeToIstio|ReserveServesFirstRequests)$$
+# $(call tier,DIRECTORY,TAGS) matches the tests whose files have one of these build tags.
+tier = '$(or $(shell hack/tier.sh $(1) $(2)),$(error cannot list the tests of $(2)))'
 UNIT = $(shell go list ./... | grep -v -e /test/e2e -e /test/spire -e /test/release -e /test/machines -e /test/replicas -e /test/networks -e /test/rootkey -e /test/verifiers -e '/test/scenarios$$')
 # The packages of UNIT whose tests start real servers, whole control planes or pip, or simulate a federation. make test-integration runs them.
 INTEGRATION := federation/peers controlplane/translate test/meshtest controlplane/translate/build controlplane/app proxy/agent \
@@ -33,8 +33,6 @@ INTEGRATION := federation/peers controlplane/translate test/meshtest controlplan
 	proxy/internal/loopback cmd/internal/machine dashboard demo deploy test/compat test/bench controlplane/internal/proxyserver hack
 # make test runs these too, with -short: without Envoy, and with a fifth of each property's inputs.
 SHORTENED := controlplane/translate controlplane/translate/build
-# The end-to-end tests of make test.
-SMOKE := ^Test(Join|FailoverUnderLoad|RotationUnderLoad|DashboardInBrowser)$$
 
 # The slowest packages wait for Envoy and for timers three quarters of the time, so more packages run at once than there are CPUs.
 # Less garbage collection saves the compiler, the linker and the tests CPU time. End-to-end tests keep the programs' own settings.
@@ -175,15 +173,15 @@ verify-dashboard:
 e2e: e2e-smoke e2e-integration ## the end-to-end tests of both test and test-integration: whole clusters with real Envoy
 
 e2e-smoke: build
-	$(TEST_E2E) -run '$(SMOKE)'
+	$(TEST_E2E) -run $(call tier,test/e2e,smoke)
 
 e2e-integration: build ratelimit
-	$(TEST_E2E) -skip '$(SMOKE)|$(LONG)|^TestReleasedGuides$$'
+	$(TEST_E2E) -skip $(call tier,test/e2e,smoke long released)
 	go test ./test/replicas -vet=off -count=1 -skip '^TestSurvives'
 
 .PHONY: e2e-long
 e2e-long: build ratelimit collector ## the long end-to-end tests, with the upgrades from every release
-	ISTHMUS_SOAK=90s go run ./hack/gotest ./test/e2e/... -count=1 -timeout 2h -run '$(LONG)'
+	ISTHMUS_SOAK=90s go run ./hack/gotest ./test/e2e/... -count=1 -timeout 2h -run $(call tier,test/e2e,long)
 
 .PHONY: test-replicas
 test-replicas: build ## freeze, partition, restart and kill three control-plane replicas and their etcd, under load
@@ -299,7 +297,7 @@ compat: compat-names binaries ## check that every released interface still exist
 
 .PHONY: compat-guides
 compat-guides: build ## run the demo guides of earlier releases against this build
-	go run ./hack/gotest ./test/e2e -vet=off -count=1 -timeout 1h -run '^TestReleasedGuides$$'
+	go run ./hack/gotest ./test/e2e -vet=off -count=1 -timeout 1h -run $(call tier,test/e2e,released)
 
 .PHONY: compat-names
 compat-names:

@@ -120,7 +120,7 @@ func TestEveryTestBelongsToAStage(t *testing.T) {
 			continue
 		}
 		if timesRun(test, selections) == 0 {
-			t.Errorf("%s in %s never runs: add it to a target of GATE_STAGES or SEARCH_STAGES in the Makefile", test.name, test.dir)
+			t.Errorf("%s in %s never runs: give its file a tier's build tag, or add it to a stage in the Makefile", test.name, test.dir)
 		}
 	}
 }

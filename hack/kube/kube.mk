@@ -24,16 +24,8 @@ KUBE_CHECKS = $(IN_LAB) go test ./checks -vet=off -v -count=1 -timeout 90m
 # test-kube takes hours. Each of its parts starts its own lab, and is a stage that test-all can repeat.
 KUBE_STAGES := test-kube-lab test-kube-install test-kube-guides test-kube-mesh test-kube-gateways test-kube-faults test-kube-upgrade \
 	test-kube-registry test-kube-kind test-kube-fleet test-kube-database test-kube-restrictive conformance-mcs conformance-gateway-api conformance-istio
-# The names of each part's tests. test-kube-mesh runs those that are not listed.
-TESTS_lab := Webhooks|CustomResourceServerSideApply|ClusterSetName|OverlapAndLink|NodeKilled|APIServerStopped|SecondLabKilledAndReaped
-TESTS_lab := $(TESTS_lab)|ThreeClustersTwice|UpInterrupted|SmallDisk|Refuses|Services|ExecLogsPortForward|Probes|InitContainerRedirects
-TESTS_lab := $(TESTS_lab)|StatefulSetAndMemoryLimit|ProxyImage
-TESTS_install := Install|ChartOptions|CNI|DeclaredJoin|FirstCommands|DNSPatchAddsAndRemovesClustersetZone
-TESTS_guides := Guide|Readme|Operate|Analyze|MoveFromIstio|IstiosProtectionsSurviveAnInstallation
-TESTS_gateways := GatewayAPI|GatewayBehindHAProxy|Ingress|Provisioner|DashboardBehindGateway|SharedDashboard
-TESTS_faults := Replicas|NothingIsLost|ReplaceEveryCluster|TrafficStaysInsideRegionBoundary|BehindNAT
-TESTS_upgrade := UpgradeAndRollback
-TESTS_listed := $(TESTS_lab)|$(TESTS_install)|$(TESTS_guides)|$(TESTS_gateways)|$(TESTS_faults)|$(TESTS_upgrade)
+# The tests whose build tag names the part. A test that needs a lab of its own has no tag, and a recipe below.
+TAGGED_CHECKS = $(KUBE_CHECKS) -run $(call tier,hack/kube/checks,$(@:test-kube-%=%))
 
 .PHONY: test-kube $(KUBE_STAGES)
 test-kube: $(KUBE_STAGES) ## the checks of the clusters, and of isthmus in them, on labs of their own (root)
@@ -43,16 +35,13 @@ $(KUBE_STAGES): kube-build build
 test-kube-lab:
 	cd hack/images && go test ./...
 	cd hack/kube && go test -count=1 $$(go list ./... | grep -v '/checks$$')
-	$(KUBE_CHECKS) -run '^Test($(TESTS_lab))$$'
+	$(TAGGED_CHECKS)
 
-test-kube-install test-kube-guides test-kube-faults:
-	$(KUBE_CHECKS) -run '^Test($(TESTS_$(@:test-kube-%=%)))$$'
+test-kube-install test-kube-guides test-kube-mesh test-kube-faults:
+	$(TAGGED_CHECKS)
 
 test-kube-gateways test-kube-upgrade:
-	$(KUBE_CHECKS) -run '^Test($(TESTS_$(@:test-kube-%=%)))$$' -clusters 2
-
-test-kube-mesh:
-	$(KUBE_CHECKS) -skip '^Test($(TESTS_listed)|Registry|KindTrial|FleetFromGit|StagedUpgrade|DatabaseAcrossClusters|Restrictive.*|.*Conformance|RealIstio.*|Soak)$$'
+	$(TAGGED_CHECKS) -clusters 2
 
 # Each test has its own lab, because it leaves the chart's CRDs behind.
 test-kube-fleet:

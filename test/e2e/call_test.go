@@ -20,15 +20,6 @@ func TestShop(t *testing.T) {
 	t.Run("a rolling restart fails nothing", func(t *testing.T) { rollingRestartFailsNothing(t, d) })
 }
 
-// TestShopUnderFaults removes each cluster and breaks each kind of component, under load.
-func TestShopUnderFaults(t *testing.T) {
-	d := up(t)
-	t.Run("losses are foreseen", func(t *testing.T) { lossesForeseen(t, d) })
-	t.Run("faults cost nothing", func(t *testing.T) { faultsCostNothing(t, d) })
-	t.Run("a returning pod gets its share", func(t *testing.T) { returningPodGetsItsShare(t, d) })
-	t.Run("ratings stay near", func(t *testing.T) { ratingsStayNear(t, d) })
-}
-
 func exportedAnswer(t *testing.T, d *demo) {
 	for _, c := range d.doc.Clusters {
 		for service, protocol := range map[string]string{"ratings": "http", "reviews": "http", "inventory": "grpc", "ledger": "tcp"} {

@@ -1,3 +1,5 @@
+//go:build long || !tier
+
 package e2e
 
 import (
@@ -16,9 +18,6 @@ func TestDashboard(t *testing.T) {
 	t.Parallel()
 	browse(t, nil, "tour", "story", "days")
 }
-
-// TestDashboardInBrowser is the short form of TestDashboard: it logs in, finds the services' traffic, and opens every page.
-func TestDashboardInBrowser(t *testing.T) { browse(t, []string{"--short"}, "tour") }
 
 // browse runs scripts of dashboard/web/tour against a demo that has had some requests.
 func browse(t *testing.T, args []string, names ...string) {

@@ -1,3 +1,5 @@
+//go:build long || !tier
+
 package e2e
 
 import (

@@ -1,3 +1,5 @@
+//go:build smoke || !tier
+
 package e2e
 
 import (

@@ -1,3 +1,5 @@
+//go:build released || !tier
+
 package e2e
 
 import (

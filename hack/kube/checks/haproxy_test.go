@@ -1,3 +1,5 @@
+//go:build gateways || !tier
+
 package checks
 
 import (

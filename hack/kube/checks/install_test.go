@@ -1,3 +1,5 @@
+//go:build install || !tier
+
 package checks
 
 import (

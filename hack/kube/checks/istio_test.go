@@ -1,3 +1,5 @@
+//go:build guides || !tier
+
 package checks
 
 import (

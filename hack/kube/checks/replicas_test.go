@@ -1,3 +1,5 @@
+//go:build faults || !tier
+
 package checks
 
 import (

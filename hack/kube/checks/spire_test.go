@@ -1,3 +1,5 @@
+//go:build mesh || !tier
+
 package checks
 
 import (

@@ -1,3 +1,5 @@
+//go:build upgrade || !tier
+
 package checks
 
 import (

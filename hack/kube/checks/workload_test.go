@@ -1,3 +1,5 @@
+//go:build lab || !tier
+
 package checks
 
 import (

@@ -1,3 +1,5 @@
+//go:build long || !tier
+
 // Package envoybugs reproduces, in static Envoys, the bugs that Isthmus works around. docs/design/workarounds.md says what
 // to delete when one is gone.
 package envoybugs
