@@ -36,7 +36,8 @@ func TestEnvoyResetsOnlyTheListedSocket(t *testing.T) {
 
 	cookies, lister := map[[2]string]uint64{}, tcptable.NewLister(1<<unix.BPF_TCP_ESTABLISHED, 0)
 	defer lister.Close()
-	if err := lister.List(false, func(c tcptable.Connection) { cookies[[2]string{c.Local.String(), c.Remote.String()}] = c.Cookie }); err != nil {
+	note := func(c tcptable.Connection) { cookies[[2]string{c.Local.String(), c.Remote.String()}] = c.Cookie }
+	if err := lister.List(false, note); err != nil {
 		t.Fatal(err)
 	}
 	near, far := conn.LocalAddr().String(), conn.RemoteAddr().String()

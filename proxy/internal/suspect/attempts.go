@@ -114,7 +114,8 @@ func logAttempts(router *routerv3.Router, undeclared bool) {
 	router.UpstreamLogOptions = &routerv3.Router_UpstreamAccessLogOptions{
 		FlushUpstreamLogOnUpstreamStream: undeclared, UpstreamLogFlushInterval: durationpb.New(slowAfter),
 	}
-	config := &grpclogv3.HttpGrpcAccessLogConfig{CommonConfig: toAgent(AttemptLogName), AdditionalResponseHeadersToLog: []string{unreachedHeader}}
+	config := &grpclogv3.HttpGrpcAccessLogConfig{CommonConfig: toAgent(AttemptLogName)}
+	config.AdditionalResponseHeadersToLog = []string{unreachedHeader}
 	config.CommonConfig.CustomTags = []*tracingv3.CustomTag{{Tag: upstreamTag, Type: &tracingv3.CustomTag_Value{Value: upstreamFormat}}}
 	router.UpstreamLog = append(router.UpstreamLog, accessLog("isthmus.failures", config, anyOf(
 		both(ended, anyOf(unavailable(), failed())),

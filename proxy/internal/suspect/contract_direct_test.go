@@ -68,7 +68,8 @@ func connectsHeadlessPods(t *testing.T, s *sidecar) {
 func takesOverTimeout(t *testing.T, s *sidecar) {
 	remote, d := meshtest.ClusterName(reviewsHost, 8080), New(Config{Reset: "/reset.sock"})
 	server := &corev3.GrpcService_EnvoyGrpc_{EnvoyGrpc: &corev3.GrpcService_EnvoyGrpc{ClusterName: remote}}
-	authz := rewrite.Pack(&authzv3.ExtAuthz{Services: &authzv3.ExtAuthz_GrpcService{GrpcService: &corev3.GrpcService{TargetSpecifier: server}}})
+	service := &corev3.GrpcService{TargetSpecifier: server}
+	authz := rewrite.Pack(&authzv3.ExtAuthz{Services: &authzv3.ExtAuthz_GrpcService{GrpcService: service}})
 	l := proxytest.Must(xds.New("authorizing", &listenerv3.Listener{ApiListener: &listenerv3.ApiListener{ApiListener: authz}}))(t)
 	driver := rewrite.New(d.Steps()...)
 	for _, c := range []struct {

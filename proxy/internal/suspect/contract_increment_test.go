@@ -25,8 +25,8 @@ import (
 // sidecarSteps returns a function that makes the steps of a sidecar. They share what does not follow from the configuration.
 func sidecarSteps(s *sidecar) func(*Detector, *websocket.Twins) *rewrite.Driver {
 	return func(d *Detector, twins *websocket.Twins) *rewrite.Driver {
-		return rewrite.New(slices.Concat(dualstack.New(mesh.Sidecar, quiet).Steps(), d.Steps(), direct.New("", d).Steps(), deadport.New(quiet).Steps(),
-			s.loader.Steps(), twins.Steps(), upstreamlimit.New(1000).Steps(), sessionlog.Steps(), jointags.Steps())...)
+		return rewrite.New(slices.Concat(dualstack.New(mesh.Sidecar, quiet).Steps(), d.Steps(), direct.New("", d).Steps(),
+			deadport.New(quiet).Steps(), s.loader.Steps(), twins.Steps(), upstreamlimit.New(1000).Steps(), sessionlog.Steps(), jointags.Steps())...)
 	}
 }
 

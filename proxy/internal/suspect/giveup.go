@@ -40,7 +40,7 @@ type supervised struct {
 }
 
 // supervise returns the connections to give up on, and the probes to start. slotOf may return the zero value.
-func (m *machine) supervise(now time.Time, sockets []socket, slow []slowAttempt, slotOf func(ends) endpoint) (dead []reset.Target, _ []probe) {
+func (m *machine) supervise(now time.Time, sockets []socket, slow []slowAttempt, slotOf func(ends) endpoint) ([]reset.Target, []probe) {
 	if len(slow)+len(m.supervised) == 0 {
 		return nil, nil
 	}
@@ -64,6 +64,7 @@ func (m *machine) supervise(now time.Time, sockets []socket, slow []slowAttempt,
 			probes = append(probes, m.adopt(now, a, carriers[upstream{endpoint: a.endpoint}])...)
 		}
 	}
+	var dead []reset.Target
 	for cookie, c := range m.supervised {
 		if m.isDead(now, c) {
 			dead = append(dead, reset.Target{Cookie: cookie})
@@ -127,7 +128,8 @@ func (m *machine) isDead(now time.Time, c *supervised) bool {
 	if !expired(c.alive) {
 		return false
 	}
-	if expired(c.owed) || now.Sub(c.alive) >= longestSilence || expired(c.unacknowledged) {
+	w := m.waits[c.last.ends] // without one, Envoy itself has stood still and sent no PING
+	if expired(c.owed) || expired(c.unacknowledged) || now.Sub(c.alive) >= longestSilence && w != nil && expired(w.since) {
 		return true
 	}
 	// A gateway that drains takes no probes, but still serves its quiet streams.

@@ -3,6 +3,8 @@ package suspect
 import (
 	"testing"
 	"time"
+
+	"isthmus.dev/isthmus/internal/ping"
 )
 
 // fate is a connection whose peer last sent something when a request began.
@@ -15,6 +17,8 @@ type fate struct {
 	// acknowledges is how long the peer's kernel takes more data.
 	acknowledges time.Duration
 	backlog      bool
+	// stalled is set if Envoy sends no periodic PING.
+	stalled bool
 }
 
 // givenUp returns when the machine gives up on the connection, or 0.
@@ -25,6 +29,9 @@ func (f fate) givenUp() time.Duration {
 	for age := scanInterval; age < 2*time.Minute; age += scanInterval {
 		now := start.Add(age)
 		s.sinceReceived, s.sinceSent = age, max(0, age-f.acknowledges)
+		if age >= ping.RemoteInterval && !f.stalled {
+			s.sinceSent = min(s.sinceSent, age-ping.RemoteInterval)
+		}
 		if f.pinged {
 			s.sinceReceived += time.Second
 		}
@@ -72,6 +79,7 @@ func TestAgentGivesUpOnlyOnDeadConnections(t *testing.T) {
 		"a slow GET at a draining gateway":     {fate{repeatable: true, refuses: true}, 30},
 		"only the client sends":                {fate{acknowledges: ever}, 30},
 		"a slow link that starves the probes":  {fate{pinged: true, repeatable: true, hangs: ever, backlog: true, acknowledges: ever}, 0},
+		"the client's Envoy stands still":      {fate{stalled: true}, 0},
 		"a TCP session":                        {fate{tcp: true, pinged: true, hangs: ever, retransmits: true}, 0},
 	} {
 		if got := c.givenUp(); int(got.Seconds()) != c.seconds {
