@@ -105,7 +105,7 @@ func TestMultiClusterServices(t *testing.T) {
 			"conflicts": l.conflicts, "last export": l.lastExport, "changing type": l.changingType,
 			"restored": l.restored, "user's import": l.usersImport, "user's Service": l.usersService, "late namespace": l.lateNamespace,
 			"every pod": l.everyPod, "earlier VIP": l.earlierVIP, "local first": l.localFirst, "affinity": l.affinity,
-			"port union": l.portUnion, "restricted export": l.restrictedExport,
+			"port union": l.portUnion, "restricted export": l.restrictedExport, "headless ends": l.headlessEnds,
 			"headless": l.headless, "headless without hostnames": l.withoutHostnames, "headless limit": l.headlessLimit, "redis": l.redis,
 		} {
 			t.Run(name, func(t *testing.T) {
