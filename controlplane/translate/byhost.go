@@ -1,11 +1,11 @@
 package translate
 
 import (
+	"cmp"
 	"slices"
 	"strconv"
 	"strings"
 
-	xdsmatcherv3 "github.com/cncf/xds/go/xds/type/matcher/v3"
 	clusterv3 "github.com/envoyproxy/go-control-plane/envoy/config/cluster/v3"
 	corev3 "github.com/envoyproxy/go-control-plane/envoy/config/core/v3"
 	listenerv3 "github.com/envoyproxy/go-control-plane/envoy/config/listener/v3"
@@ -30,8 +30,12 @@ const splitterStat = mesh.OutboundListeners + "_by_host"
 
 // ByHostFacts returns what agents must know to find the host by name, possibly with repetitions.
 func (h *Host) ByHostFacts() (out []byhost.Fact) {
-	if !h.Self.Protocols.RouteByHost || !h.VIP.IsValid() {
+	if !h.Self.Protocols.RouteByHost {
 		return nil
+	}
+	out = h.rawPodPorts()
+	if !h.VIP.IsValid() {
+		return out
 	}
 	_, domain, _ := strings.Cut(string(h.Name), ".")
 	direct := true
@@ -40,6 +44,9 @@ func (h *Host) ByHostFacts() (out []byhost.Fact) {
 		for _, p := range definition.Ports {
 			if p.Protocol.IsHTTP() {
 				out = append(out, byhost.Fact{Kind: byhost.HTTPPort, Port: p.Number})
+			}
+			if !p.CarriesHTTP() && !p.TLS || p.Detect && definition.Outside != nil && len(definition.Outside.Ranges) > 0 {
+				out = append(out, byhost.Fact{Kind: byhost.RawPort, Port: p.Number})
 			}
 			switch {
 			case h.RoutesOnly:
@@ -53,6 +60,19 @@ func (h *Host) ByHostFacts() (out []byhost.Fact) {
 	}
 	if direct {
 		out = append(out, byhost.Fact{Kind: byhost.Direct, Name: string(h.Name)})
+	}
+	return out
+}
+
+// rawPodPorts returns the ports at which clients can send a headless Service's pods anything but HTTP and TLS.
+func (h *Host) rawPodPorts() (out []byhost.Fact) {
+	if h.ClusterSet || len(h.Exporters) == 0 || h.Exporters[0].Local == nil || !h.Exporters[0].Local.Headless {
+		return nil
+	}
+	for _, p := range h.Ports {
+		if !p.Protocol.IsHTTP() && !p.TLS {
+			out = append(out, byhost.Fact{Kind: byhost.RawPort, Port: cmp.Or(p.TargetPort, p.Number)})
+		}
 	}
 	return out
 }
@@ -73,22 +93,28 @@ func namedPorts(numbers []uint32) *branch {
 	for _, number := range numbers {
 		ports[strconv.Itoa(int(number))] = take(xds.OnDemandCluster)
 	}
-	routable := &xdsmatcherv3.Matcher_MatcherList_Predicate_NotMatcher{NotMatcher: within(nil, byhost.LinkLocal).Predicate}
-	return when(&predicate{MatchType: routable}, nested(byPort(nil, ports)))
+	return when(notLinkLocal(), nested(byPort(nil, ports)))
 }
 
-// splitterListener returns each request to the agent. It changes as little as it can, and leaves counting to the next listener.
-func splitterListener(closed bool) *listenerv3.Listener {
+func notLinkLocal() *predicate { return negated(within(nil, byhost.LinkLocal).Predicate) }
+
+// transparentManager changes as little of a request as it can.
+func transparentManager(stat, routes string) *hcmv3.HttpConnectionManager {
 	settings := rule.Protocols{PreserveHeaderCase: true, NoCodeStats: true}
-	m := connectionManager(splitterStat, "", rule.Paths{}, settings)
+	m := connectionManager(stat, routes, rule.Paths{}, settings)
 	m.NormalizePath, m.GenerateRequestId, m.Http2ProtocolOptions = no(), no(), flowcontrol.OwnApplication()
 	m.HttpFilters = []*hcmv3.HttpFilter{httpFilter(routerFilter, router(settings))}
-	toAgent := &routev3.RouteAction{ClusterSpecifier: &routev3.RouteAction_Cluster{Cluster: byhost.Splitter}, Timeout: duration(0)}
+	return m
+}
+
+// splitterListener returns each request to the agent. It leaves counting to the next listener.
+func splitterListener(closed bool) *listenerv3.Listener {
+	m := transparentManager(splitterStat, "")
 	m.RouteSpecifier = &hcmv3.HttpConnectionManager_RouteConfig{RouteConfig: &routev3.RouteConfiguration{
 		ValidateClusters: no(),
 		VirtualHosts: []*routev3.VirtualHost{{
 			Name: byhost.Splitter, Domains: []string{"*"},
-			Routes: []*routev3.Route{{Match: rule.AnyPath(), Action: &routev3.Route_Route{Route: toAgent}}},
+			Routes: []*routev3.Route{untimedRoute(rule.AnyPath(), byhost.Splitter)},
 		}},
 	}}
 	if closed { // Istio's status for an unknown host
@@ -105,9 +131,16 @@ func splitterListener(closed bool) *listenerv3.Listener {
 // and the SNI, even without TLS. The agent recognizes these connections by the header's version.
 func splitterCluster() *clusterv3.Cluster {
 	c := agentCluster(byhost.Splitter, splitterStat, corev3.ProxyProtocolConfig_V2)
+	options := clientsProtocol()
+	options.UpstreamHttpProtocolOptions = &corev3.UpstreamHttpProtocolOptions{AutoSni: true}
+	c.TypedExtensionProtocolOptions = map[string]*anypb.Any{string(proto.MessageName(options)): pack(options)}
+	return c
+}
+
+// clientsProtocol sends a request with the HTTP version and the header case that its client used.
+func clientsProtocol() *httpv3.HttpProtocolOptions {
 	http1 := &corev3.Http1ProtocolOptions{EnableTrailers: true, HeaderKeyFormat: headerCase(rule.Protocols{PreserveHeaderCase: true})}
-	options := &httpv3.HttpProtocolOptions{
-		UpstreamHttpProtocolOptions: &corev3.UpstreamHttpProtocolOptions{AutoSni: true},
+	return &httpv3.HttpProtocolOptions{
 		CommonHttpProtocolOptions: &corev3.HttpProtocolOptions{
 			MaxHeadersCount: u32(resilience.HeaderFields), MaxResponseHeadersKb: u32(resilience.HeaderKB),
 		},
@@ -117,8 +150,11 @@ func splitterCluster() *clusterv3.Cluster {
 			},
 		},
 	}
-	c.TypedExtensionProtocolOptions = map[string]*anypb.Any{string(proto.MessageName(options)): pack(options)}
-	return c
+}
+
+func untimedRoute(match *routev3.RouteMatch, cluster string) *routev3.Route {
+	action := &routev3.RouteAction{ClusterSpecifier: &routev3.RouteAction_Cluster{Cluster: cluster}, Timeout: duration(0)}
+	return &routev3.Route{Match: match, Action: &routev3.Route_Route{Route: action}}
 }
 
 // openPorts returns the TCP ports of a ServiceEntry without addresses. Their clients name no host, so only the port can match.

@@ -71,6 +71,10 @@ func bothHold(a, b *predicate) *predicate {
 	}}
 }
 
+func negated(p *predicate) *predicate {
+	return &predicate{MatchType: &xdsmatcherv3.Matcher_MatcherList_Predicate_NotMatcher{NotMatcher: p}}
+}
+
 // isSidecar holds for the TLS handshake of a sidecar or gateway. Those of releases without [alpnMesh], and workloads of linked
 // trust domains, are recognised by a label of their SNI that no host name has.
 func isSidecar() *predicate {

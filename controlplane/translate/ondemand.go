@@ -4,7 +4,6 @@ import (
 	"net/netip"
 	"slices"
 
-	xdsmatcherv3 "github.com/cncf/xds/go/xds/type/matcher/v3"
 	clusterv3 "github.com/envoyproxy/go-control-plane/envoy/config/cluster/v3"
 	corev3 "github.com/envoyproxy/go-control-plane/envoy/config/core/v3"
 	endpointv3 "github.com/envoyproxy/go-control-plane/envoy/config/endpoint/v3"
@@ -70,6 +69,9 @@ func (o OnDemand) Resources() Resources {
 		out.add(xds.ClusterType, byhost.Splitter, splitterCluster())
 		out.add(xds.ListenerType, byhost.Splitter, splitterListener(o.Closed))
 	}
+	if o.ByHost && !o.Closed {
+		addExternalHTTP(out, first)
+	}
 	if o.ByHost && len(o.NamedPorts) > 0 {
 		list.Matchers = append(list.Matchers, namedPorts(o.NamedPorts))
 	}
@@ -99,7 +101,7 @@ func (o OnDemand) toAgent() *branch {
 		for _, a := range o.Except {
 			except = append(except, netip.PrefixFrom(a, a.BitLen()))
 		}
-		b.Predicate = bothHold(b.Predicate, &predicate{MatchType: &xdsmatcherv3.Matcher_MatcherList_Predicate_NotMatcher{NotMatcher: within(nil, except...).Predicate}})
+		b.Predicate = bothHold(b.Predicate, negated(within(nil, except...).Predicate))
 	}
 	return b
 }

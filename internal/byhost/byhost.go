@@ -18,6 +18,9 @@ const (
 	Splitter = "on_demand_by_host"
 	// Socket is the file name of that listener's Unix socket.
 	Socket = "host.sock"
+	// Routes names the route configuration for the ports in [Table.Inspected]. Its first virtual host leads to the agent, which
+	// adds the names of the hosts to it.
+	Routes = "by_host"
 )
 
 // LinkLocal is never routed by host, so that a cloud's metadata server does not depend on the control plane.
@@ -30,6 +33,7 @@ type Kind string
 const (
 	HTTPPort Kind = "http"   // some host declares Port as HTTP
 	TLSPort  Kind = "tls"    // some ServiceEntry declares Port as TLS
+	RawPort  Kind = "raw"    // some host's clients may write to Port and close at once, which Envoy's inspectors would lose
 	Domain   Kind = "domain" // some Service in the domain Name can get requests on Port
 	Routed   Kind = "routed" // the host Name has routes for Port, but is no service
 	Direct   Kind = "direct" // the ServiceEntry of the host Name lets clients choose the address
@@ -58,6 +62,10 @@ type Table struct {
 	RegistryOnly  bool              `json:"registryOnly,omitempty"`
 	// Silence is the timeout of protocol detection.
 	Silence time.Duration `json:"silence"`
+	// Inspected are the ports on which Envoy can tell names apart, so that external traffic skips the agent.
+	Inspected []uint32 `json:"inspected,omitempty"`
+	// Names cover every name with a dot that can be a host's, apart from those of ServiceEntries. They may start with "*.".
+	Names []string `json:"names,omitempty"`
 }
 
 // Has reports whether the table states a fact.

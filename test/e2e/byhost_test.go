@@ -41,6 +41,10 @@ def get(port, *hosts, to="` + outsideAddress + `", tls=False, pause=0, path="/")
         r.read()
         out.append(str(r.status))
     return " ".join(out)
+def target(method, path):
+    c = http.client.HTTPConnection("` + outsideAddress + `", 8001, timeout=20)
+    c.request(method, path)
+    return c.getresponse().getheader("Seen-Target")
 def raw(port, *parts):
     c = socket.create_connection(("` + outsideAddress + `", port), 20)
     for part in parts:
@@ -126,16 +130,15 @@ func (l entryLab) expectCalls(t *testing.T, want map[string]string) {
 	})
 }
 
-// awaitSplitter waits until the client's splitter has a number of connections to the agent.
-func (l entryLab) awaitSplitter(t *testing.T, connections int) {
+// splitterStat returns a statistic of the connections from the client's splitter to its agent.
+func (l entryLab) splitterStat(t *testing.T, name string) string {
 	t.Helper()
-	want := regexp.MustCompile(fmt.Sprintf(`on_demand_by_host::.*::cx_active::%d\n`, connections))
-	eventually(t, deadline, func() string {
-		if page, err := envoyPage(l.cluster(t, "east"), clientPodName, "/clusters"); err != nil || !want.Match(page) {
-			return fmt.Sprintf("the splitter does not have %d connections (error: %v)", connections, err)
-		}
-		return ""
-	})
+	page, err := envoyPage(l.cluster(t, "east"), clientPodName, "/clusters")
+	found := regexp.MustCompile(`on_demand_by_host::.*::` + name + `::(\d+)\n`).FindSubmatch(page)
+	if found == nil {
+		t.Fatalf("the splitter has no statistic %s (error: %v)", name, err)
+	}
+	return string(found[1])
 }
 
 // TestRouteByHost dials an external machine's address with the names of other hosts.
@@ -168,13 +171,24 @@ func TestRouteByHost(t *testing.T) {
 	l.expectCalls(t, map[string]string{`get(8001, "other", "menu", "192.0.2.1")`: "202 200 202", `get(9001, "hidden.example")`: "503"})
 	l.awaitCached(t, `unused\.shop`, false)
 
-	l.awaitSplitter(t, 0)
+	eventually(t, deadline, func() string {
+		if open := l.splitterStat(t, "cx_active"); open != "0" {
+			return "without a client, the splitter has connections: " + open
+		}
+		return ""
+	})
+	before := l.splitterStat(t, "rq_success")
 	held := make(chan string, 1)
 	go func() {
 		out, err := l.pod.run(t, []string{"python3", "-IS", "-c", callByHost, `get(8001, "menu", until_new_port, "menu")`})
 		held <- fmt.Sprint(strings.TrimSpace(out), " ", err)
 	}()
-	l.awaitSplitter(t, 1)
+	eventually(t, deadline, func() string {
+		if l.splitterStat(t, "rq_success") == before {
+			return "the first request of the open connection has not ended"
+		}
+		return ""
+	})
 	d.apply(t, "east", shopService("late", "selector: {app: menu}, ports: [{name: http, port: 9100, targetPort: 8001}]"))
 	if got := <-held; got != "200 200 <nil>" {
 		t.Errorf("a connection that is open while a Service with a new port appears: %s", got)

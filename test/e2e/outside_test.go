@@ -55,6 +55,7 @@ func playOutside(address string) error {
 	go func() { _ = names.ListenAndServe() }()
 	accept := http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		w.Header().Set("Seen-Host", r.Host)
+		w.Header().Set("Seen-Target", r.RequestURI)
 		w.WriteHeader(http.StatusAccepted)
 	})
 	secure := httptest.NewUnstartedServer(accept) // its certificate is vouched for by nobody

@@ -3,11 +3,12 @@ package build
 import (
 	"cmp"
 	"encoding/json"
+	"maps"
 	"slices"
+	"strings"
 	"sync"
 
 	"isthmus.dev/isthmus/api/workload"
-	"isthmus.dev/isthmus/controlplane/internal/aliases"
 	"isthmus.dev/isthmus/internal/byhost"
 	"isthmus.dev/isthmus/internal/pmap"
 	"isthmus.dev/isthmus/mesh"
@@ -19,8 +20,15 @@ type byHostIndex struct {
 	// facts counts the hosts that state each fact.
 	facts pmap.Map[byhost.Fact, int]
 	ports []uint32 // sorted
-	// tables encode the byhost.Table at its first use, by whether the outbound traffic policy is REGISTRY_ONLY.
-	tables map[bool]func() xds.State
+	// tables has the xds.State of each tableKey that was used.
+	tables *sync.Map
+	// routed is set if a table depends on the view.
+	routed bool
+}
+
+type tableKey struct {
+	view   string
+	closed bool // REGISTRY_ONLY
 }
 
 // trackByHost follows the rebuilt hosts, and reports whether the ports have changed.
@@ -37,17 +45,18 @@ func (st *step) trackByHost(before pmap.Map[mesh.Host, built]) (portsChanged boo
 		count(before.At(name), -1)
 		count(st.hosts.At(name), 1)
 	}
-	if !addCounts(&x.facts, moved) && st.old.Mesh == st.new.Mesh && st.old.Aliases.ByName.Same(st.new.Aliases.ByName) {
+	rerouted := false // the routes decide who sees such a host
+	for fact := range moved {
+		rerouted = rerouted || fact.Kind == byhost.Routed
+	}
+	sameInputs := st.old.Mesh == st.new.Mesh && st.old.Aliases.ByName.Same(st.new.Aliases.ByName)
+	if !addCounts(&x.facts, moved) && !rerouted && sameInputs && x.tables != nil {
 		return false
 	}
-	facts, names := x.facts, st.new.Aliases
-	x.tables = map[bool]func() xds.State{}
-	for _, closed := range []bool{false, true} {
-		table := byhost.Table{ClusterDomain: string(st.self.Domain), RegistryOnly: closed, Silence: st.self.Protocols.DetectionTimeout()}
-		x.tables[closed] = sync.OnceValue(func() xds.State { return byHostState(table, facts, names) })
-	}
+	x.tables, x.routed = &sync.Map{}, false
 	var ports []uint32
-	for fact := range facts.Keys() {
+	for fact := range x.facts.Keys() {
+		x.routed = x.routed || fact.Kind == byhost.Routed
 		if fact.Kind == byhost.HTTPPort || fact.Kind == byhost.TLSPort {
 			ports = append(ports, fact.Port)
 		}
@@ -73,18 +82,55 @@ func addCounts[K comparable](counts *pmap.Map[K, int], moved map[K]int) (keysCha
 	return keysChanged
 }
 
-func byHostState(table byhost.Table, facts pmap.Map[byhost.Fact, int], names aliases.Table) xds.State {
-	for fact := range facts.Keys() {
-		table.Facts = append(table.Facts, fact.Hash())
+// byHostState returns the byhost.Table of a view.
+func (p Plan) byHostState(view string, closed bool) xds.State {
+	x := p.index.byHost
+	if !x.routed {
+		view = ""
 	}
-	slices.Sort(table.Facts)
-	table.Aliases = map[string]string{}
-	for name := range names.ByName.Keys() {
-		table.Aliases[string(name)] = string(names.Resolve(name))
+	state, known := x.tables.Load(tableKey{view, closed})
+	if !known {
+		data, err := json.Marshal(p.byHostTable(view, closed))
+		if err != nil {
+			panic(err) // it has only strings and numbers
+		}
+		table := onDemandResource(byhost.Resource, &workload.OnDemand{ByHost: data})
+		state, _ = x.tables.LoadOrStore(tableKey{view, closed}, xds.State{}.Apply(xds.OnDemandType, []resource{table}, nil))
 	}
-	data, err := json.Marshal(table)
-	if err != nil {
-		panic(err) // it has only strings and numbers
+	return state.(xds.State)
+}
+
+func (p Plan) byHostTable(view string, closed bool) byhost.Table {
+	x := p.index.byHost
+	t := byhost.Table{
+		ClusterDomain: string(p.self.Domain), RegistryOnly: closed, Silence: p.self.Protocols.DetectionTimeout(),
+		Aliases: map[string]string{},
 	}
-	return xds.State{}.Apply(xds.OnDemandType, []resource{onDemandResource(byhost.Resource, &workload.OnDemand{ByHost: data})}, nil)
+	names := map[string]bool{"*.svc": true, "*." + mesh.ClusterLocalDomain: true, "*." + mesh.ClusterSetDomain: true}
+	names[p.self.Domain.Resolvable("*."+mesh.ClusterLocalDomain)] = true
+	addNamespace := func(domain string) {
+		namespace, _, _ := strings.Cut(domain, ".")
+		names["*."+namespace] = true
+	}
+	for fact := range x.facts.Keys() {
+		t.Facts = append(t.Facts, fact.Hash())
+		if fact.Kind == byhost.Domain {
+			addNamespace(fact.Name)
+		} else if fact.Kind == byhost.Routed && p.hosts.At(mesh.Host(fact.Name)).host.In(view).Sees(view) {
+			names[fact.Name] = true
+		}
+	}
+	for name := range p.seen.Aliases.ByName.Keys() {
+		t.Aliases[string(name)] = string(p.seen.Aliases.Resolve(name))
+		_, domain, _ := strings.Cut(string(name), ".")
+		addNamespace(domain)
+	}
+	slices.Sort(t.Facts)
+	t.Names = slices.Sorted(maps.Keys(names))
+	for _, port := range slices.Compact(slices.Clone(x.ports)) {
+		if !closed && x.facts.At(byhost.Fact{Kind: byhost.RawPort, Port: port}) == nil {
+			t.Inspected = append(t.Inspected, port)
+		}
+	}
+	return t
 }

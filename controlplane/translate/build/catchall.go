@@ -145,7 +145,7 @@ func (p Plan) selectCatchAll(s *Selection, namespace string, demand *Demand, loa
 		*c = next
 	}
 	if v.byHost {
-		return xds.Union(c.state, p.index.byHost.tables[s.own.rest.closed]())
+		return xds.Union(c.state, p.byHostState(s.own.view, s.own.rest.closed))
 	}
 	return c.state
 }

@@ -167,17 +167,23 @@ func fromWorkload(chain string, otherwise *matcherv3.Matcher) *matcherv3.Matcher
 // inspecting turns xds.LoadedListener into inspectListener. It stays on a Unix socket: on TCP, Envoy would read the PROXY
 // header only after the inspectors.
 func inspecting(l *listenerv3.Listener) xds.Resource {
+	pipe := l.Address.GetPipe()
+	l.Name, pipe.Path = inspectListener, filepath.Join(filepath.Dir(pipe.Path), inspectSocket)
+	l.ListenerFilters = append(l.ListenerFilters, Inspectors()...)
+	l.ListenerFiltersTimeout, l.ContinueOnListenerFiltersTimeout = durationpb.New(stallLimit), true
+	r, _ := xds.New(l.Name, l) // what was decoded can be encoded
+	return r
+}
+
+// Inspectors returns Envoy's listener filters for TLS and HTTP.
+func Inspectors() []*listenerv3.ListenerFilter {
 	filter := func(name, message string) *listenerv3.ListenerFilter {
 		config := &anypb.Any{TypeUrl: extensions + "filters.listener." + message}
 		return &listenerv3.ListenerFilter{Name: name, ConfigType: &listenerv3.ListenerFilter_TypedConfig{TypedConfig: config}}
 	}
-	pipe := l.Address.GetPipe()
-	l.Name, pipe.Path = inspectListener, filepath.Join(filepath.Dir(pipe.Path), inspectSocket)
-	l.ListenerFilters = append(l.ListenerFilters,
-		filter(tlsInspector, "tls_inspector.v3.TlsInspector"), filter(httpInspector, "http_inspector.v3.HttpInspector"))
-	l.ListenerFiltersTimeout, l.ContinueOnListenerFiltersTimeout = durationpb.New(stallLimit), true
-	r, _ := xds.New(l.Name, l) // what was decoded can be encoded
-	return r
+	return []*listenerv3.ListenerFilter{
+		filter(tlsInspector, "tls_inspector.v3.TlsInspector"), filter(httpInspector, "http_inspector.v3.HttpInspector"),
+	}
 }
 
 // decode returns nil for a listener that is missing or invalid. Envoy reports an invalid one.

@@ -17,7 +17,8 @@ import (
 )
 
 // With routeByHost, a connection without a listener goes to that of the host which it names. The requests of one connection can
-// name several, so HTTP first passes Envoy's splitter, and returns with one connection for each Host.
+// name several, so HTTP first passes Envoy's splitter, and returns with one connection for each Host. On most ports, Envoy
+// splits without the agent's help, and sends it only the names that can be hosts (package inspect).
 // See docs/design/xds.md#routing-by-host.
 
 const (
@@ -56,8 +57,6 @@ func (l *Loader) openByHost(ctx context.Context, t *byhost.Table, client *relay.
 		case !o.Ordinary:
 			return l.dialHost(ctx, t, o, c)
 		}
-		l.splitting.Store(c, ctx)
-		context.AfterFunc(ctx, func() { l.splitting.CompareAndDelete(c, ctx) })
 		return l.dial(byhost.Socket, c)
 	})
 }
@@ -73,12 +72,6 @@ func (l *Loader) spliceSplit(ctx context.Context, client *relay.Conn, in *bufio.
 		from: netip.AddrPortFrom(netip.AddrFrom4([4]byte(fields)), binary.BigEndian.Uint16(fields[8:])),
 		to:   netip.AddrPortFrom(netip.AddrFrom4([4]byte(fields[4:])), binary.BigEndian.Uint16(fields[10:])),
 	}
-	// Envoy would keep the connection in its pool after the workload has closed its own. A failed read ends it in order.
-	workload, open := l.splitting.Load(c)
-	if !open {
-		return
-	}
-	defer context.AfterFunc(workload.(context.Context), func() { _ = client.SetReadDeadline(time.Unix(1, 0)) })()
 	first, _ := in.Peek(in.Buffered())
 	name, first, err := detect.Authority(client, first)
 	if err != nil {

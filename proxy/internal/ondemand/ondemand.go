@@ -71,8 +71,6 @@ type Loader struct {
 	detecting detect.Listeners
 	// named are the connections that were routed by host, with the host's address, which no socket of the workload shows.
 	named splices
-	// splitting has the context of each connection to the splitter, by its ends.
-	splitting sync.Map
 
 	mu        sync.Mutex // guards the rest
 	hosts     hostSet

@@ -14,6 +14,7 @@ import (
 	"google.golang.org/protobuf/types/known/wrapperspb"
 
 	"isthmus.dev/isthmus/internal/byhost"
+	"isthmus.dev/isthmus/proxy/internal/inspect"
 	"isthmus.dev/isthmus/proxy/internal/loopback"
 	"isthmus.dev/isthmus/proxy/internal/rewrite"
 	"isthmus.dev/isthmus/xds"
@@ -75,7 +76,7 @@ func (l *Loader) connect(socket string) (net.Conn, error) {
 
 // Steps implements xdsproxy.Rewrite. The control plane cannot know where the sockets are.
 func (l *Loader) Steps() []rewrite.Step {
-	return []rewrite.Step{l.aliasStep(), editHops(l.setPath), l.detecting.Step(), editHops(l.setAddress)}
+	return []rewrite.Step{l.aliasStep(), editHops(l.setPath), l.detecting.Step(), editHops(l.setAddress), inspect.Step()}
 }
 
 func (l *Loader) setPath(m proto.Message, socket string) {

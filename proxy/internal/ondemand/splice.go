@@ -170,6 +170,11 @@ func (l *Loader) socketFor(ctx context.Context, to netip.AddrPort, returns int) 
 			return e.loaded
 		})
 	}
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if _, listens := l.hosts.state.Get(xds.ListenerType, listenerName(to.Addr(), uint32(to.Port()))); listens {
+		socket = xds.LoadedSocket
+	}
 	return socket, err
 }
 
