@@ -23,7 +23,8 @@ KUBE_CHECKS = $(IN_LAB) go test ./checks -vet=off -v -count=1 -timeout 90m
 
 # test-kube takes hours. Each of its parts starts its own lab, and is a stage that test-all can repeat.
 KUBE_STAGES := test-kube-lab test-kube-install test-kube-guides test-kube-mesh test-kube-gateways test-kube-faults test-kube-upgrade \
-	test-kube-registry test-kube-kind test-kube-fleet test-kube-database test-kube-restrictive conformance-mcs conformance-gateway-api conformance-istio
+	test-kube-registry test-kube-kind test-kube-fleet test-kube-database test-kube-incidents test-kube-restrictive \
+	conformance-mcs conformance-gateway-api conformance-istio
 # The tests whose build tag names the part. A test that needs a lab of its own has no tag, and a recipe below.
 TAGGED_CHECKS = $(KUBE_CHECKS) -run $(call tier,hack/kube/checks,$(@:test-kube-%=%))
 
@@ -57,6 +58,9 @@ test-kube-kind:
 
 test-kube-database:
 	$(KUBE_CHECKS) -short -run '^TestDatabaseAcrossClusters$$' -clusters 2 -nodes 1
+
+test-kube-incidents:
+	$(KUBE_CHECKS) -run '^TestIncidents$$' -clusters 2 -nodes 1
 
 test-kube-restrictive:
 	$(KUBE_CHECKS) -run '^TestRestrictive' -clusters 2 -restrictive
