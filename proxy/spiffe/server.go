@@ -214,6 +214,9 @@ func (s *Server) follow(stream grpc.ServerStream, pick func(*answers) (holding, 
 		if message == nil || now == last {
 			continue
 		}
+		s.mu.Lock()
+		s.usage.fade(now, time.Now().Add(settle)) // the client can use it before send returns
+		s.mu.Unlock()
 		if err := send(stream, message); err != nil {
 			return err
 		}
