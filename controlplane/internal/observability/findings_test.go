@@ -6,6 +6,9 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/google/go-cmp/cmp"
+
+	"isthmus.dev/isthmus/controlplane/analyze"
 	"isthmus.dev/isthmus/controlplane/world"
 	"isthmus.dev/isthmus/mesh"
 )
@@ -48,6 +51,38 @@ func TestPodChangesShareAnAnalysis(t *testing.T) {
 		route := mesh.ObjectName{Kind: "VirtualService", Namespace: "shop", Name: "web"}
 		if !analyzed(false, mesh.SetObject{Name: route, Findings: []mesh.Finding{{Level: mesh.LevelError}}}) {
 			t.Error("a configuration change was not analyzed at once")
+		}
+	})
+}
+
+func TestConfigurationChangeAnalyzesItsNamespace(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var state world.Folded
+		var findings Findings
+		apply := func(namespace string, own ...mesh.Finding) (full bool) {
+			t.Helper()
+			state = state.Apply(mesh.SetObject{Name: mesh.ObjectName{Kind: "VirtualService", Namespace: namespace, Name: "web"}, Findings: own})
+			s := state.Snapshot()
+			if diff := cmp.Diff(analyze.Objects(s), findings.ByObject(s)); diff != "" {
+				t.Errorf("after a change in %s (-want +got):\n%s", namespace, diff)
+			}
+			return findings.full == s
+		}
+		state = state.Apply(mesh.SetWorkload{Workload: &mesh.Workload{Name: mesh.WorkloadName{Namespace: "shop", Name: "web"}}})
+		invalid := mesh.Finding{Level: mesh.LevelError}
+		apply("bank", invalid)
+		if apply("shop", invalid) || apply("bank") {
+			t.Error("a change in one namespace analyzed all")
+		}
+		if !apply(mesh.SystemNamespace, invalid) {
+			t.Error("a mesh-wide change did not analyze all")
+		}
+		apply("shop")
+		time.Sleep(maxPause)
+		last := findings.snapshot
+		findings.ByObject(last)
+		if findings.full != last {
+			t.Error("the other namespaces were not analyzed after the pause")
 		}
 	})
 }
