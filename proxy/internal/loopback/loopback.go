@@ -18,8 +18,11 @@ import (
 	"fmt"
 	"net"
 	"net/netip"
+	"sync"
 
 	corev3 "github.com/envoyproxy/go-control-plane/envoy/config/core/v3"
+
+	"isthmus.dev/isthmus/proxy/internal/tcptable"
 )
 
 // Network is the loopback addresses of one proxy. Envoy must run as the agent's user, in its network namespace.
@@ -57,7 +60,7 @@ func (n Network) Check() error {
 		return fmt.Errorf("connect over loopback: %w", err)
 	}
 	defer func() { _ = c.Close() }()
-	if !n.isOwn(addressOf(c.LocalAddr()), addressOf(c.RemoteAddr())) {
+	if !l.(*private).isOwn(addressOf(c.LocalAddr()), addressOf(c.RemoteAddr())) {
 		return errors.New("the kernel does not report the owner of a socket; it needs the module tcp_diag")
 	}
 	return nil
@@ -71,18 +74,28 @@ func (n Network) Listen() (net.Listener, error) {
 	if err != nil {
 		return nil, fmt.Errorf("listen on loopback: %w", err)
 	}
-	return private{l, n}, nil
+	return &private{Listener: l, user: n.User}, nil
 }
 
 type private struct {
 	net.Listener
-	network Network
+	user int
+
+	mu    sync.Mutex // guards table
+	table tcptable.Table
 }
 
-func (l private) Accept() (net.Conn, error) {
+func (l *private) Close() error {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.table.Close()
+	return l.Listener.Close()
+}
+
+func (l *private) Accept() (net.Conn, error) {
 	for {
 		c, err := l.Listener.Accept()
-		if err != nil || l.network.isOwn(addressOf(c.RemoteAddr()), addressOf(c.LocalAddr())) {
+		if err != nil || l.isOwn(addressOf(c.RemoteAddr()), addressOf(c.LocalAddr())) {
 			return c, err
 		}
 		reset(c)
@@ -95,9 +108,11 @@ func reset(c net.Conn) {
 }
 
 // isOwn reports whether the agent's user holds the client's end of a connection.
-func (n Network) isOwn(client, server netip.AddrPort) bool {
-	s, found := connected(client, server)
-	return found && s.Inode != 0 && int(s.User) == n.User
+func (l *private) isOwn(client, server netip.AddrPort) bool {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	s, found := connected(&l.table, client, server)
+	return found && s.Inode != 0 && int(s.User) == l.user
 }
 
 func addressOf(a net.Addr) netip.AddrPort {

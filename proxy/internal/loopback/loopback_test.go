@@ -54,11 +54,14 @@ func TestClosedSocketIsNobodys(t *testing.T) {
 	n := ownNetwork()
 	c := must(net.Dial("tcp", closing(t, must(n.Listen())(t)).Addr().String()))(t)
 	client, server := addressOf(c.LocalAddr()), addressOf(c.RemoteAddr())
-	if !n.isOwn(client, server) {
+	own, root := &private{user: n.User}, &private{user: 0}
+	defer own.table.Close()
+	defer root.table.Close()
+	if !own.isOwn(client, server) {
 		t.Error("an open socket is not its user's")
 	}
 	_ = c.Close()
-	if root := (Network{User: 0}); n.isOwn(client, server) || root.isOwn(client, server) {
+	if own.isOwn(client, server) || root.isOwn(client, server) {
 		t.Error("a closed socket has an owner")
 	}
 }

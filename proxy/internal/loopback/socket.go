@@ -8,12 +8,10 @@ import (
 )
 
 // connected finds one end of a connection. A failed lookup counts as none.
-func connected(local, remote netip.AddrPort) (tcptable.Socket, bool) {
+func connected(table *tcptable.Table, local, remote netip.AddrPort) (tcptable.Socket, bool) {
 	if !local.Addr().Is4() || !remote.Addr().Is4() {
 		return tcptable.Socket{}, false
 	}
-	var table tcptable.Table
-	defer table.Close()
 	s, found, err := table.Find(local, remote)
 	if err != nil || !found || s.Listens {
 		return tcptable.Socket{}, false
@@ -23,6 +21,8 @@ func connected(local, remote netip.AddrPort) (tcptable.Socket, bool) {
 
 // PeerUnread returns how many bytes wait at the other end of a loopback connection, and false if that end is gone.
 func PeerUnread(c net.Conn) (unread int, open bool) {
-	s, open := connected(addressOf(c.RemoteAddr()), addressOf(c.LocalAddr()))
+	var table tcptable.Table
+	defer table.Close()
+	s, open := connected(&table, addressOf(c.RemoteAddr()), addressOf(c.LocalAddr()))
 	return int(s.Unread), open
 }

@@ -131,17 +131,14 @@ func (l *Loader) open(ctx context.Context, client *relay.Conn, first []byte, c e
 	return server, first, err
 }
 
-// dial connects to one of Envoy's sockets, and sends the connection's addresses.
+// dial connects to one of Envoy's sockets, which will get the connection's addresses first.
 func (l *Loader) dial(socket string, c ends) (*relay.Conn, error) {
 	conn, err := l.connect(socket)
 	if err != nil {
 		return nil, err
 	}
 	server := relay.Wrap(conn)
-	_, err = fmt.Fprintf(server, "PROXY TCP4 %s %s %d %d\r\n", c.from.Addr(), c.to.Addr(), c.from.Port(), c.to.Port())
-	if err != nil {
-		return nil, errors.Join(err, server.Close())
-	}
+	server.Header = fmt.Appendf(nil, "PROXY TCP4 %s %s %d %d\r\n", c.from.Addr(), c.to.Addr(), c.from.Port(), c.to.Port())
 	return server, nil
 }
 

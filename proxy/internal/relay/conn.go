@@ -12,6 +12,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"isthmus.dev/isthmus/proxy/internal/loopback"
+	"isthmus.dev/isthmus/proxy/internal/nonblock"
 )
 
 // maxPause is the longest time between two checks whether Envoy has read everything.
@@ -31,8 +32,11 @@ type Conn struct {
 
 	// The kernel reports a reset to one system call only, and the next read then finds an ordinary end. mu therefore guards
 	// both the calls and what they have found.
-	mu           sync.Mutex
-	reset, spoke bool
+	mu                  sync.Mutex
+	reset, spoke, ended bool
+
+	// Header is sent by [Join] in one write with the first bytes, or by [SpeaksFirst].
+	Header []byte
 }
 
 // Wrap takes a *net.TCPConn or a *net.UnixConn.
@@ -51,6 +55,7 @@ func (c *Conn) call(reads bool, f func() (int, error)) (int, error) {
 	// A reset that follows an orderly end gives EPIPE.
 	c.reset = c.reset || c.tcp != nil && errors.Is(err, unix.ECONNRESET)
 	c.spoke = c.spoke || reads && n > 0
+	c.ended = c.ended || reads && n == 0 && err == nil
 	return max(n, 0), err
 }
 
@@ -59,6 +64,13 @@ func (c *Conn) seen() (reset, spoke bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return c.reset, c.spoke
+}
+
+// hasEnded reports whether the peer has sent its last byte.
+func (c *Conn) hasEnded() bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.ended
 }
 
 // receive repeats a system call that reads until it has a result.
@@ -77,14 +89,14 @@ func (c *Conn) receive(read func(fd int) (int, error)) (n int, err error) {
 }
 
 func (c *Conn) Read(p []byte) (int, error) {
-	return c.receive(func(fd int) (int, error) { return unix.Read(fd, p) })
+	return c.receive(func(fd int) (int, error) { return nonblock.Read(fd, p) })
 }
 
 func (c *Conn) Write(p []byte) (sent int, err error) {
 	waited := c.raw.Write(func(fd uintptr) bool {
 		for err = nil; sent < len(p) && err == nil; {
 			var n int
-			n, err = c.call(false, func() (int, error) { return unix.Write(int(fd), p[sent:]) })
+			n, err = c.call(false, func() (int, error) { return nonblock.Write(int(fd), p[sent:]) })
 			sent += n
 		}
 		return !errors.Is(err, unix.EAGAIN)

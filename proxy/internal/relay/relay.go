@@ -12,10 +12,15 @@ import (
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"isthmus.dev/isthmus/proxy/internal/nonblock"
 )
 
 // resetDelay is how long a reset waits for Envoy to read the bytes before it, which it would otherwise discard.
 const resetDelay = time.Second
+
+// maxStreak is how many reads in a row may bypass the scheduler, which must be able to preempt a bulk transfer.
+const maxStreak = 4
 
 type buffer [64 << 10]byte
 
@@ -41,7 +46,7 @@ func Join(client, server *Conn, first []byte) {
 	client.resetOnClose(true)
 	server.resetOnClose(true)
 	directions.Go(func() { pass(client, server, nil) })
-	pass(server, client, first)
+	pass(server, client, append(server.Header, first...))
 	directions.Wait()
 	for _, c := range []*Conn{client, server} {
 		c.resetOnClose(false)
@@ -61,7 +66,9 @@ func passEnd(to, from *Conn) {
 		to.awaitRead(0)
 	}
 	_ = to.CloseWrite() // fails only if the receiver is gone
-	to.awaitRead(0)     // a close discards what is unsent, if the receiver still writes
+	if !to.hasEnded() {
+		to.awaitRead(0) // a close discards what is unsent, if the receiver still writes
+	}
 	if from.hungUp() {
 		to.interrupt()
 	}
@@ -70,11 +77,18 @@ func passEnd(to, from *Conn) {
 // forward copies until from ends or fails. It returns the error of a write, or net.ErrClosed if the agent has closed from.
 func forward(to io.Writer, from *Conn) error {
 	var data *buffer
+	streak := 0 // reads since the last wait
 	read := func(fd int) (int, error) {
+		call := nonblock.Read
+		streak++
+		if streak > maxStreak {
+			call = unix.Read
+		}
 		data = buffers.Get().(*buffer)
-		n, err := unix.Read(fd, data[:])
+		n, err := call(fd, data[:])
 		if n <= 0 {
 			buffers.Put(data)
+			streak = 0
 		}
 		return n, err
 	}
@@ -98,6 +112,8 @@ func SpeaksFirst(a, b *Conn) bool {
 	resume := func() { _, _ = a.SetReadDeadline(time.Time{}), b.SetReadDeadline(time.Time{}) }
 	resume()
 	defer resume()
+	_, _ = b.Write(b.Header) // after a failure, b is readable
+	b.Header = nil
 	var other sync.WaitGroup
 	defer other.Wait()
 	other.Go(func() {

@@ -11,6 +11,8 @@ import (
 	"net/netip"
 
 	"golang.org/x/sys/unix"
+
+	"isthmus.dev/isthmus/proxy/internal/nonblock"
 )
 
 // Layouts of struct nlmsghdr, struct inet_diag_req_v2 and struct inet_diag_msg (linux/inet_diag.h), in bytes.
@@ -85,10 +87,10 @@ func (t *Table) exchange(message []byte) (err error) {
 		}
 		t.open = true
 	}
-	if _, err := unix.Write(t.fd, message[:unix.NLMSG_HDRLEN+requestSize]); err != nil {
+	if _, err := nonblock.Write(t.fd, message[:unix.NLMSG_HDRLEN+requestSize]); err != nil {
 		return err
 	}
-	n, err := unix.Read(t.fd, message)
+	n, err := nonblock.Read(t.fd, message)
 	switch {
 	case err != nil:
 		return err
