@@ -89,16 +89,23 @@ func (isthmus) simulate(b *testing.B, c *cluster, p pod, hosts []string, observe
 	background(b, func() { simsidecar.New(config).Run(b.Context()) })
 }
 
-func (m isthmus) remote(b *testing.B, east, west *cluster, server pod) (vip string, gateway, sidecar *proxy) {
+func (m isthmus) remote(b *testing.B, east, west *cluster, services ...service) (vips []string, proxies []*proxy) {
 	west.restoreAfter(b)
 	m.start(b, west, "")
 	m.gateway(b, east)
-	sh(b, "%s cluster token create west --namespaces %s | %s cluster join --token -", m.cli(east), server.namespace, m.cli(west))
-	s := echoService(server)
-	west.store(b, append(west.objects(s), namespace(s.namespace), s.export())...)
-	east.store(b, namespace(s.namespace))
-	gateway, sidecar = m.gateway(b, west), m.sidecar(b, west, server)
-	return east.importAddress(b, s), gateway, sidecar
+	shared := services[0].namespace
+	sh(b, "%s cluster token create west --namespaces %s | %s cluster join --token -", m.cli(east), shared, m.cli(west))
+	settings := service{namespace: mesh.SystemNamespace, name: "default"}
+	east.store(b, namespace(shared), settings.object("isthmus.dev/v1alpha1", "MeshSettings", "spec: {routeByHost: true}"))
+	proxies = append(proxies, m.gateway(b, west))
+	for _, s := range services {
+		west.store(b, append(west.objects(s), namespace(shared), s.export())...)
+		for _, p := range s.pods {
+			proxies = append(proxies, m.sidecar(b, west, p))
+		}
+		vips = append(vips, east.importAddress(b, s))
+	}
+	return vips, proxies
 }
 
 // importAddress waits for the address of a ServiceImport.

@@ -72,17 +72,33 @@ func (m istio) proxy(b *testing.B, c *cluster, p pod, capture, role string) *pro
 	return &proxy{running, clientOf(p.dial)}
 }
 
-// remote puts the server in a second network of the same istiod. The proxies' path is that between two clusters.
-func (m istio) remote(b *testing.B, east, west *cluster, server pod) (vip string, gateway, sidecar *proxy) {
-	p := pod{namespace: "istio-system", app: "eastwest", name: "eastwest", ip: west.ip(4), labels: server.labels}
-	front, s := service{p.namespace, p.app, "172.20.99.2", "{name: tls, port: 15443}", []pod{p}}, echoService(server)
+// restoreALPN replaces Istio's own filter, without which its server would take HTTP on an undeclared port for TCP.
+const restoreALPN = `spec: {configPatches: [{applyTo: HTTP_FILTER, match: {context: SIDECAR_OUTBOUND, listener: {portNumber: %d}},
+	patch: {operation: INSERT_FIRST, value: {name: alpn, typed_config: {
+	"@type": type.googleapis.com/envoy.extensions.filters.http.set_filter_state.v3.Config,
+	on_request_headers: [{object_key: envoy.network.application_protocols,
+	format_string: {text_format_source: {inline_string: "istio-http/1.1,istio"}}}]}}}}]}`
+
+// remote puts the servers in a second network of the same istiod. The proxies' path is that between two clusters.
+func (m istio) remote(b *testing.B, east, west *cluster, services ...service) (vips []string, proxies []*proxy) {
+	network := services[0].pods[0].labels
+	p := pod{namespace: "istio-system", app: "eastwest", name: "eastwest", ip: west.ip(4), labels: network}
+	front := service{p.namespace, p.app, "172.20.99.2", "{name: tls, port: 15443}", []pod{p}}
 	objects := east.objects(front)
-	objects[0].SetLabels(server.labels)
+	objects[0].SetLabels(network)
 	check(b, unstructured.SetNestedStringSlice(objects[0].(*unstructured.Unstructured).Object, []string{p.ip}, "spec", "externalIPs"))
 	east.store(b, append(objects, front.object("networking.istio.io/v1", "Gateway", `spec: {selector: {app: eastwest},
-		servers: [{hosts: ["*.local"], port: {number: 15443, name: tls, protocol: TLS}, tls: {mode: AUTO_PASSTHROUGH}}]}`))...)
-	east.store(b, east.objects(s)...)
-	return s.vip, m.proxy(b, east, p, "", "router"), m.sidecar(b, east, server)
+		servers: [{hosts: ["*.local"], port: {number: 15443, name: tls, protocol: TLS}, tls: {mode: AUTO_PASSTHROUGH}}]}`),
+		front.object("networking.istio.io/v1alpha3", "EnvoyFilter", restoreALPN, undeclaredHTTP))...)
+	proxies = append(proxies, m.proxy(b, east, p, "", "router"))
+	for _, s := range services {
+		east.store(b, east.objects(s)...)
+		for _, p := range s.pods {
+			proxies = append(proxies, m.sidecar(b, east, p))
+		}
+		vips = append(vips, s.vip)
+	}
+	return vips, proxies
 }
 
 func (istio) simulate(b *testing.B, c *cluster, p pod, _ []string, observe observer) {

@@ -21,13 +21,13 @@ var (
 	kubeDir    = flag.String("kube", "", "directory with etcd and kube-apiserver")
 	istioDir   = flag.String("istio", "", "directory with Istio's programs, as for make test-istio")
 	oldDirs    = flag.String("old", "", "directories with the binaries of other builds, separated by spaces")
-	rowPattern = flag.String("rows", "", "run only the matching ones of headless, tcp, memory, start, pod, policy, route and rare")
+	rowPattern = flag.String("rows", "", "run only the matching ones of the rows in docs/performance.md")
 	sizes      = flag.String("services", "200,2000", "numbers of Services, ascending multiples of 20")
 	fewProxies = flag.Int("proxies", 100, "simulated proxies in the rows pod, policy and route")
 	allProxies = flag.Int("rare-proxies", 1000, "simulated proxies in the row rare")
 	headless   = flag.Int("headless", 100, "headless Services in the row headless")
 	changes    = flag.Int("changes", 20, "changes in each row of the control plane")
-	rounds     = flag.Int("rounds", 3, "restarts, and rounds of TCP connections")
+	rounds     = flag.Int("rounds", 3, "restarts, and rounds of traffic")
 	profiles   = flag.String("profiles", "", "absolute path of a directory for profiles of this build's control plane")
 )
 
@@ -41,8 +41,9 @@ type contender interface {
 	sidecar(*testing.B, *cluster, pod) *proxy
 	// simulate runs a simulated proxy.
 	simulate(b *testing.B, c *cluster, p pod, hosts []string, observe observer)
-	// remote starts a server's sidecar behind an east-west gateway, and returns the address at which clients in east reach it.
-	remote(b *testing.B, east, west *cluster, server pod) (vip string, gateway, sidecar *proxy)
+	// remote starts the sidecars of Services behind an east-west gateway. It returns the addresses at which clients in east reach
+	// them, and the proxies with the gateway first. The clients must route by Host, as Istio's always do.
+	remote(b *testing.B, east, west *cluster, services ...service) (vips []string, proxies []*proxy)
 }
 
 // observer is called with each xDS resource that a simulated proxy receives.
@@ -62,7 +63,7 @@ func selected(rows ...string) bool {
 
 func BenchmarkCost(b *testing.B) {
 	planeRows := []string{"start", "pod", "policy", "route", "rare"}
-	if _, err := regexp.Compile(*rowPattern); err != nil || !selected(append(planeRows, "headless", "tcp", "memory")...) {
+	if _, err := regexp.Compile(*rowPattern); err != nil || !selected(slices.Concat(planeRows, pathRows, []string{"headless", "memory"})...) {
 		b.Fatalf("ROWS=%s matches no row; docs/performance.md lists them", *rowPattern)
 	}
 	var counts []int
@@ -87,10 +88,10 @@ func BenchmarkCost(b *testing.B) {
 	if selected("headless") {
 		each(b, "headless", trial.headless)
 	}
-	if selected("tcp") {
+	if selected(pathRows...) {
 		b.Run("two-clusters", func(b *testing.B) {
 			west := newCluster(b, east.etcd, "west", 2)
-			each(b, "tcp", func(t trial) { t.connections(west) })
+			each(b, "paths", func(t trial) { t.paths(west) })
 		})
 	}
 	for i, n := range counts {

@@ -3,9 +3,7 @@ package kubecost
 import (
 	"bytes"
 	"fmt"
-	"io"
 	"net"
-	"slices"
 	"time"
 )
 
@@ -88,62 +86,4 @@ func (t trial) memory() {
 		t.record(both, "memory: %d hosts: sidecar's private MiB", n)
 		t.record(agent, "memory: %d hosts: of that, the agent", n)
 	}
-}
-
-func echoService(server pod) service {
-	return service{server.namespace, server.app, "172.20.99.1", "{name: tcp, port: 9000}", []pod{server}}
-}
-
-// connections measures both sidecars and the gateway during sequential TCP connections to another cluster.
-func (t trial) connections(west *cluster) {
-	const perRound = 200
-	client := pod{namespace: "front", app: "client", name: "client", ip: t.east.ip(10), labels: map[string]string{networkLabel: "east"}}
-	server := pod{namespace: "shop", app: "echo", name: "echo", ip: west.ip(10), labels: map[string]string{networkLabel: "west"}}
-	t.mesh.controlPlane(t.B, t.east)
-	vip, gateway, serving := t.mesh.remote(t.B, t.east, west, server)
-	listener, err := inside(server, func() (net.Listener, error) { return net.Listen("tcp4", ":9000") })
-	check(t.B, err)
-	defer listener.Close()
-	background(t.B, func() {
-		for conn, err := listener.Accept(); err == nil; conn, err = listener.Accept() {
-			go func() { _, _ = io.Copy(conn, conn); _ = conn.Close() }()
-		}
-	})
-	t.mesh.scope(t.B, t.east, client.namespace, []string{echoService(server).host()})
-	parts := []processes{t.mesh.sidecar(t.B, t.east, client).family(), gateway.family(), serving.family()}
-	await(t.B, "connect to the other cluster", func() error { return echo(client, vip+":9000") })
-	m := newMeter(t.B, slices.Concat(parts...), time.Second, 3)
-	received, shares := parts[1][:1].read(t.B, "net/dev", "eth0"), make([]float64, len(parts))
-	for i, part := range parts {
-		shares[i] = part.cpu(t.B)
-	}
-	costs := m.costs(t.B, *rounds, func(int) {
-		for range perRound {
-			check(t.B, echo(client, vip+":9000"))
-		}
-	})
-	total := float64(*rounds * perRound)
-	if each := (parts[1][:1].read(t.B, "net/dev", "eth0") - received) / total; each < 2*echoBytes {
-		t.Fatalf("the gateway received only %.0f bytes per connection", each)
-	}
-	t.record(1000*median(costs)/perRound, "tcp: proxies' CPU µs per connection")
-	for i, name := range []string{"client's sidecar", "gateway", "server's sidecar"} {
-		t.record(1000*(parts[i].cpu(t.B)-shares[i])/total, "tcp: %s, mean", name)
-	}
-}
-
-const echoBytes = 256
-
-func echo(client pod, address string) error {
-	conn, err := client.dial("tcp", address)
-	if err != nil {
-		return err
-	}
-	defer conn.Close()
-	_ = conn.SetDeadline(time.Now().Add(10 * time.Second)) // the connection is open
-	message := make([]byte, echoBytes)
-	if _, err = conn.Write(message); err == nil {
-		_, err = io.ReadFull(conn, message)
-	}
-	return err
 }
