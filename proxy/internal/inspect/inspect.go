@@ -71,11 +71,17 @@ func (x *inspector) follow(pass *rewrite.Pass) {
 	if old.Version != r.Version {
 		m := &workload.OnDemand{}
 		x.table = byhost.Table{}
-		if r.Body.UnmarshalTo(m) != nil || json.Unmarshal(m.ByHost, &x.table) != nil || len(x.table.Names) == 0 {
-			x.table, x.groups = byhost.Table{}, nil // routeByHost is off, or the control plane is an earlier release
+		off := r.Body.UnmarshalTo(m) != nil || json.Unmarshal(m.ByHost, &x.table) != nil
+		if off || x.table.RegistryOnly || len(x.table.Names) == 0 { // control planes up to 0.6.0 send no names
+			x.table, x.groups = byhost.Table{}, nil
 		}
 		x.addPorts()
-	} else if len(x.groups) == 0 || !entriesChanged(before, x.state) {
+	} else if len(x.groups) == 0 {
+		return
+	} else if !entriesChanged(before, x.state) {
+		if slices.Contains(pass.Changed[xds.ListenerType], xds.LoadedListener) {
+			pass.Redo(xds.ListenerType, xdsname.OutboundListener)
+		}
 		return
 	}
 	x.collectNames()
@@ -144,6 +150,7 @@ func (x *inspector) listener(call *rewrite.Call, r xds.Resource) (xds.Resource, 
 	}
 	own := l.GetAddress().GetSocketAddress().GetPortValue()
 	passExternalTLS(l.GetFilterChainMatcher(), slices.Concat(x.names, x.shortNames))
+	x.addLoaded(l)
 	for i, g := range x.groups {
 		g.ports = slices.DeleteFunc(slices.Clone(g.ports), func(port uint32) bool { return own <= port && port < own+ownPorts })
 		if len(g.ports) == 0 {
@@ -157,6 +164,22 @@ func (x *inspector) listener(call *rewrite.Call, r xds.Resource) (xds.Resource, 
 		call.Add(copied)
 	}
 	return r, nil
+}
+
+// addLoaded adds the headless pods of xds.LoadedListener, which hands its connections to the copies. It has more than the
+// catch-all listener while a Service comes from the reserve.
+func (x *inspector) addLoaded(catchAll *listenerv3.Listener) {
+	r, _ := x.state.Get(xds.ListenerType, xds.LoadedListener)
+	loaded, list := &listenerv3.Listener{}, catchAll.GetFilterChainMatcher().GetMatcherList()
+	if list == nil || r.Body.UnmarshalTo(loaded) != nil {
+		return
+	}
+	list.Matchers = slices.Concat(loaded.GetFilterChainMatcher().GetMatcherList().GetMatchers(), list.Matchers)
+	for _, chain := range loaded.FilterChains {
+		if !slices.ContainsFunc(catchAll.FilterChains, func(c *listenerv3.FilterChain) bool { return c.Name == chain.Name }) {
+			catchAll.FilterChains = append(catchAll.FilterChains, chain)
+		}
+	}
 }
 
 // inspecting returns a listener with the chains of the catch-all.
