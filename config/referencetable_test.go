@@ -82,7 +82,7 @@ func writeImported(b *bytes.Buffer, fields []field) {
 	}
 	if changes, others := partitionFields(fields, func(f field) bool { return f.producer == ifAgreed }); len(changes) > 0 {
 		fmt.Fprintf(b, "\nThey apply these only if every cluster that can receive the request exports the same change: %s. "+
-			"[Exported rules](../design/routing.md#exported-rules) has the limits, and the headers that they skip.\n",
+			"[Exported routes](exported-routes.md) has the limits, and the headers that they skip.\n",
 			codeList(covering(changes, others)))
 	}
 	if skipped, others := partitionFields(fields, func(f field) bool { return f.producer == skipMatch }); len(skipped) > 0 {
