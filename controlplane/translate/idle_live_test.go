@@ -53,7 +53,7 @@ func hastyClient(t *testing.T, l *lab, from mesh.ClusterName, idle time.Duration
 	b, shortened := bootstrap(t, resources, l.ca, l.ca.leaf(t, id(string(from), "shop", "caller"))), false
 	for i, c := range b.clusters {
 		b.clusters[i] = rewrite(c, func(k string, v any) (string, any) {
-			if k == "idleTimeout" && v == "30s" {
+			if k == "idleTimeout" && (v == "30s" || v == "420s") { // within a cluster, and across clusters
 				v, shortened = fmt.Sprintf("%gs", idle.Seconds()), true
 			}
 			return k, v

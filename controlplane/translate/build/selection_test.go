@@ -15,6 +15,7 @@ import (
 	"isthmus.dev/isthmus/api/workload"
 	"isthmus.dev/isthmus/controlplane/translate"
 	"isthmus.dev/isthmus/controlplane/world"
+	"isthmus.dev/isthmus/internal/byhost"
 	"isthmus.dev/isthmus/internal/pmap"
 	"isthmus.dev/isthmus/mesh"
 	"isthmus.dev/isthmus/xds"
@@ -55,7 +56,8 @@ func checkSelection(t *rapid.T, plan Plan, id mesh.ProxyID, got xds.State, s Sel
 	all, _ := plan.For(id, Own{})
 	for _, typeURL := range xds.Types {
 		for r := range got.All(typeURL) {
-			if whole, _ := all.Get(typeURL, r.Name); whole.Version != r.Version && r.Name != translate.OutboundListener && !strings.HasPrefix(r.Name, xds.OnDemandCluster) {
+			viaAgent := strings.HasPrefix(r.Name, xds.OnDemandCluster) || strings.HasPrefix(r.Name, byhost.Routes)
+			if whole, _ := all.Get(typeURL, r.Name); whole.Version != r.Version && r.Name != translate.OutboundListener && !viaAgent {
 				t.Fatalf("%s: %s %s differs from what the sidecar may see", id, typeURL, r.Name)
 			}
 		}
