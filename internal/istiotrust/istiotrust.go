@@ -9,6 +9,7 @@ import (
 	"encoding/pem"
 	"errors"
 	"fmt"
+	"strings"
 )
 
 // Istio's proxies use mTLS only with pods whose Label is Mutual.
@@ -26,8 +27,16 @@ const ClientSuffix = ".istio"
 // An edge slot whose SlotLabel is Mutual has pods with Istio's sidecar. Only Istio's east-west gateway leads to them.
 const SlotLabel = "isthmus.dev/proxy"
 
+// HandshakeCheck is the ID of the check that verifies the certificate chain of one of Istio's pods.
+const HandshakeCheck = "istio-handshake"
+
 // MaxRoots leaves room for a rotation of Istio's root CA.
 const MaxRoots = 4
+
+// Covers reports whether a trust domain is within a federation's name. Istio's CA could then impersonate a member.
+func Covers(federation, domain string) bool {
+	return federation != "" && strings.HasSuffix("."+domain, "."+federation)
+}
 
 // Setting is the field trustIstio of MeshSettings.
 type Setting struct {

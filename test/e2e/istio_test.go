@@ -106,6 +106,7 @@ func TestMutualTLSWithIstio(t *testing.T) {
 		}{
 			{"another account", "cluster.local", ca.issue(t, "cluster.local", "other")},
 			{"a member's identity", "cluster.local", ca.issue(t, own, "good")},
+			{"a member's identity as a DNS name", "cluster.local", ca.issue(t, "cluster.local", "other", "spiffe://"+own+"/ns/shop/sa/good")},
 			{"another CA", "cluster.local", newIstioCA(t).issue(t, "cluster.local", "good")},
 			{"the SNI of the east-west gateway", "clusterset.local", good},
 		} {
@@ -252,32 +253,39 @@ func playIstioServer(args []string) error {
 
 // istioCA has the shape of istiod's self-signed CA.
 type istioCA struct {
-	root *x509.Certificate
-	key  *ecdsa.PrivateKey
-	pem  []byte
+	// signer and key belong to an intermediate CA with a DNS name, as in the cacerts that Istio's tooling makes. pem is the root.
+	signer *x509.Certificate
+	key    *ecdsa.PrivateKey
+	pem    []byte
 }
 
 func newIstioCA(t *testing.T) *istioCA {
-	ca := &istioCA{root: &x509.Certificate{
-		Subject: pkix.Name{Organization: []string{"cluster.local"}}, IsCA: true, BasicConstraintsValid: true, KeyUsage: x509.KeyUsageCertSign,
-	}}
-	ca.root, ca.key = ca.sign(t, ca.root)
-	ca.pem = pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: ca.root.Raw})
+	authority := func(name string, names ...string) *x509.Certificate {
+		return &x509.Certificate{
+			Subject: pkix.Name{CommonName: name}, DNSNames: names, IsCA: true, BasicConstraintsValid: true, KeyUsage: x509.KeyUsageCertSign,
+		}
+	}
+	ca := &istioCA{signer: authority("root")}
+	ca.signer, ca.key = ca.sign(t, ca.signer)
+	ca.pem = pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: ca.signer.Raw})
+	ca.signer, ca.key = ca.sign(t, authority("intermediate", "istiod.istio-system.svc"))
 	return ca
 }
 
-// issue returns a workload's certificate and key, in PEM.
-func (ca *istioCA) issue(t *testing.T, domain, account string) []byte {
+// issue returns a workload's certificate chain and key, in PEM.
+func (ca *istioCA) issue(t *testing.T, domain, account string, dnsNames ...string) []byte {
 	leaf, key := ca.sign(t, &x509.Certificate{
-		URIs: []*url.URL{{Scheme: "spiffe", Host: domain, Path: "/ns/shop/sa/" + account}}, KeyUsage: x509.KeyUsageDigitalSignature,
+		DNSNames: dnsNames,
+		URIs:     []*url.URL{{Scheme: "spiffe", Host: domain, Path: "/ns/shop/sa/" + account}}, KeyUsage: x509.KeyUsageDigitalSignature,
 		ExtKeyUsage: []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth, x509.ExtKeyUsageClientAuth},
 	})
 	der, err := x509.MarshalPKCS8PrivateKey(key)
 	if err != nil {
 		t.Fatal(err)
 	}
-	return append(pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: leaf.Raw}),
-		pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: der})...)
+	return slices.Concat(pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: leaf.Raw}),
+		pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: ca.signer.Raw}),
+		pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: der}))
 }
 
 func (ca *istioCA) sign(t *testing.T, template *x509.Certificate) (*x509.Certificate, *ecdsa.PrivateKey) {
@@ -290,7 +298,7 @@ func (ca *istioCA) sign(t *testing.T, template *x509.Certificate) (*x509.Certifi
 		signer = key
 	}
 	template.NotBefore, template.NotAfter = time.Now().Add(-time.Minute), time.Now().AddDate(1, 0, 0)
-	der, err := x509.CreateCertificate(rand.Reader, template, ca.root, key.Public(), signer)
+	der, err := x509.CreateCertificate(rand.Reader, template, ca.signer, key.Public(), signer)
 	if err != nil {
 		t.Fatal(err)
 	}

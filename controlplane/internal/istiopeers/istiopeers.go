@@ -9,11 +9,9 @@ import (
 	"fmt"
 	"math/big"
 	"slices"
-	"strings"
 
 	"isthmus.dev/isthmus/internal/istiotrust"
 	"isthmus.dev/isthmus/mesh"
-	"isthmus.dev/isthmus/trust/ca"
 )
 
 // Key names the transport socket and the RBAC policy for Istio's sidecars, and is part of the names of their inbound filter chains.
@@ -52,8 +50,8 @@ func Accounts(b *mesh.Backends) (accounts []string) {
 //
 // The result depends only on the arguments, so replicas and restarts give proxies the same secret.
 func Anchors(s *istiotrust.Setting, t *mesh.Trust) ([]byte, error) {
-	if federation := string(t.Federation); s.Domain == federation || strings.HasSuffix(s.Domain, "."+federation) {
-		return nil, fmt.Errorf("trust domain %s belongs to federation %s", s.Domain, federation)
+	if istiotrust.Covers(string(t.Federation), s.Domain) {
+		return nil, fmt.Errorf("trust domain %s belongs to federation %s", s.Domain, t.Federation)
 	}
 	if i := slices.IndexFunc(t.Links, func(l mesh.Link) bool { return string(l.TrustDomain) == s.Domain }); i >= 0 {
 		return nil, fmt.Errorf("trust domain %s belongs to the link %s", s.Domain, t.Links[i].Name)
@@ -68,8 +66,9 @@ func Anchors(s *istiotrust.Setting, t *mesh.Trust) ([]byte, error) {
 			NotBefore: root.NotBefore, NotAfter: root.NotAfter,
 			IsCA: true, BasicConstraintsValid: true, MaxPathLen: root.MaxPathLen, MaxPathLenZero: root.MaxPathLenZero,
 			KeyUsage: x509.KeyUsageCertSign,
+			// Constraints bind intermediate CAs too, and Istio's have a DNS name. Proxies identify a peer only by its URI.
+			PermittedURIDomains: []string{s.Domain}, PermittedDNSDomainsCritical: true,
 		}
-		ca.Constrain(template, []mesh.TrustDomain{mesh.TrustDomain(s.Domain)})
 		der, err := x509.CreateCertificate(nil, template, issuer, root.PublicKey, key)
 		if err != nil {
 			return nil, fmt.Errorf("create a trust anchor for %q: %w", root.Subject, err)
