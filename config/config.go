@@ -22,6 +22,7 @@ import (
 	"fmt"
 	"slices"
 
+	"isthmus.dev/isthmus/internal/istioinstall"
 	"isthmus.dev/isthmus/internal/yamlstream"
 	"isthmus.dev/isthmus/mesh"
 )
@@ -141,6 +142,7 @@ func atMost(limit int, findings []mesh.Finding) []mesh.Finding {
 	all := append(errors, others...)
 	last := all[limit-1]
 	last.Message = fmt.Sprintf("%d more findings are not shown; the first of them: %s", len(all)-limit+1, last.Message)
+	last.Reason = istioinstall.Truncated
 	return append(all[:limit-1:limit-1], last)
 }
 

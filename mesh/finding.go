@@ -21,4 +21,6 @@ type Finding struct {
 	Line    int    `json:"line"`
 	Message string `json:"message"`
 	Fix     string `json:"fix"`
+	// Reason tells some findings of one code apart, for checks in the same process. It is not stored or sent, and its values may change.
+	Reason string `json:"-"`
 }

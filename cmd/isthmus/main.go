@@ -49,7 +49,9 @@ func cliConfig() root.Config {
 			In: os.Stdin, Out: os.Stdout, Err: os.Stderr, Env: os.Getenv, Locate: demoAdminSocket, CurrentContext: kubelist.CurrentContext,
 			KubeconfigCluster: kubelist.ClusterOf,
 		},
-		Resources: resource.Config{Analyze: analyze.Alone, Kubernetes: readCluster, Pods: kubelist.CompiledPods, Migration: readMigration},
+		Resources: resource.Config{
+			Analyze: analyze.Alone, Differences: analyze.Differences, Kubernetes: readCluster, Pods: kubelist.CompiledPods, Migration: readMigration,
+		},
 		BugReport: bugreport.Config{Kubernetes: kubelist.Raw, DemoLogs: demoLogs, Root: "/"},
 		Platform: func(at cli.Kubernetes) (client.Platform, error) {
 			api, err := kube.Open(kube.Config{Kubeconfig: at.Kubeconfig, Context: at.Context})

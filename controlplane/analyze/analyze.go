@@ -13,7 +13,8 @@
 // for DestinationRules; overlaps.go and wildcards.go for both; access.go, ports.go, principals.go and door.go for security policies; ingress.go for
 // Gateways; gatewayapi.go for the Gateway API; services.go and backends.go for Services and exports; machines.go for WorkloadEntries; entries.go and contested.go for ServiceEntries; scopes.go for Sidecars;
 // misses.go for guards at gateways; strict.go for unmet TLS modes and strictGuards;
-// producers.go for the rules that other clusters export; counter.go for RateLimits; observers.go; telemetry.go.
+// producers.go for the rules that other clusters export; counter.go for RateLimits; observers.go; telemetry.go;
+// differences.go for what Istio treats differently.
 package analyze
 
 import (
@@ -110,6 +111,7 @@ func (a *analysis) rules(o *rule.Object) {
 	if o.Route != nil {
 		a.apiRoute(o.Route)
 	}
+	a.headlessRoutes(o)
 	a.skippedByImporters(exportcheck.Services(a.snapshot, o)...)
 	if o.Gateway != nil {
 		a.apiGateway(o.Gateway)

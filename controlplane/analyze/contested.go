@@ -100,6 +100,7 @@ func (a *analysis) foreignRouting(t *rule.Traffic) {
 		if home := h.Service.Namespace; h.Private(home) && audience.Has(home) && h.Sees(home) && !a.snapshot.IsRoot(t.Object.Namespace) && !a.snapshot.IsRoot(home) {
 			a.add(mesh.LevelInfo, mesh.CodeShadowedRoute, at, "to route those clients too, move the VirtualService to "+home+" or to a root namespace",
 				"clients in namespace %s reach %s through their own ServiceEntry, so these routes do not apply to them", home, name)
+			a.because("routes-between-namespaces")
 		}
 		if audience == nil {
 			views = []string{""}
@@ -132,6 +133,7 @@ func (a *analysis) contestedAtGateways(g *rule.Gated) {
 		} else if pods := a.proxiesOf(name); len(pods) > 0 && !g.Audience.Has(pods[0].Name.Namespace) {
 			a.add(mesh.LevelInfo, mesh.CodeNotServed, at(g.Origin, "spec.exportTo"), "to keep the routes private, remove the Gateway from the list",
 				"%s serves the VirtualService; Istio would not, because it is not exported to the pods in %s", name, pods[0].Name.Namespace)
+			a.because("route-export-at-gateway")
 		}
 	}
 	a.shadowedAtGateways("list NAMESPACE/HOST for each namespace in one Gateway")
@@ -143,6 +145,7 @@ func (a *analysis) shadowedAtGateways(share string) {
 	for _, lost := range a.gateways.shadowed[a.object] {
 		a.warn(mesh.CodeShadowedRoute, lost.At, "use another host or match; to share a host, "+share,
 			"%s takes precedence for host %s at the gateway: this route gets no traffic", lost.By, lost.Host)
+		a.because("shadowed-at-gateway")
 	}
 }
 

@@ -187,6 +187,9 @@ func (d *destinations) missing(r translate.Resolved, namespace, effect string) {
 		code, fix = mesh.CodeNoSubset, subsetFix(r.Host.Name, d.rulesFor(r.Host, namespace))
 	}
 	d.warn(code, to.Origin, fix, "%s: %s", r.Problem, effect)
+	if code == mesh.CodeNoDestination && r.Host != nil && r.Host.Outside.OnLoopback() {
+		d.because("loopback-endpoint")
+	}
 }
 
 // missingService reports a destination that nothing defines. If it may be defined elsewhere, its subset is still checked

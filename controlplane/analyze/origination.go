@@ -69,11 +69,13 @@ func (a *analysis) gatewayCredentials(p *rule.Policy) {
 	}
 	a.add(level, codeGatewaysOnly, place, "route the host through a gateway, or add a workloadSelector for the sidecars",
 		"without a workloadSelector only gateways use the credential, so sidecars originate no TLS to %s", p.Host)
+	a.because("credential-without-selector")
 	for _, w := range gateways {
 		namespace := w.Name.Namespace
 		if !a.snapshot.UsesCredentials(w, p) {
 			a.warn(codeGatewaysOnly, place, "move the DestinationRule to namespace "+namespace,
 				"a rule in namespace %s cannot use the secrets of the gateways in %s: they cannot reach %s", p.Object.Namespace, namespace, p.Host)
+			a.because("gateway-credential")
 			continue
 		}
 		for _, name := range p.Credentials() {
@@ -94,5 +96,6 @@ func (a *analysis) loopbackAuthorizer(h *translate.Host, policy rule.Origin) {
 	if h.Outside.OnLoopback() && !h.Outside.Root && h.Service.Namespace != policy.Object.Namespace {
 		a.warn(mesh.CodeNoProvider, policy, "move the ServiceEntry to namespace "+a.snapshot.Root(),
 			"%s has an endpoint on loopback, so only its own namespace can use it: the checks of other workloads fail", h.Outside.Object)
+		a.because("loopback-endpoint")
 	}
 }

@@ -32,17 +32,17 @@ type Match struct {
 // Detect returns the matches in the order of the list, once for each row and object or finding. Its cost is linear in the input.
 func Detect(objects []Object, findings []mesh.Finding) []Match {
 	var matches []Match
-	rows, others := Rows(), newIndex(objects)
+	rows := Rows()
 	for i := range rows {
 		row := &rows[i]
 		for _, o := range objects {
-			if slices.ContainsFunc(row.Signs, func(s Sign) bool { return s.inObject(o, others) }) {
+			if slices.ContainsFunc(row.Signs, func(s Sign) bool { return s.inObject(o) }) {
 				matches = append(matches, Match{Row: row, Object: o.id()})
 			}
 		}
 		for j := range findings {
 			f := &findings[j]
-			if slices.ContainsFunc(row.Signs, func(s Sign) bool { return s.inFinding(f) }) {
+			if slices.ContainsFunc(row.Signs, func(s Sign) bool { return s.inFinding(row, f) }) {
 				matches = append(matches, Match{Row: row, Object: f.Object, Finding: f})
 			}
 		}
@@ -50,17 +50,17 @@ func Detect(objects []Object, findings []mesh.Finding) []Match {
 	return matches
 }
 
-func (s Sign) inFinding(f *mesh.Finding) bool {
-	return s.Code != "" && s.Code == f.Code && (s.Kind == "" || strings.HasPrefix(f.Object, s.Kind+" ")) &&
-		(s.Level == "" || s.Level == f.Level) && (s.Value == nil || s.Value.MatchString(f.Path+": "+f.Message))
+func (s Sign) inFinding(row *Row, f *mesh.Finding) bool {
+	selected := s.Code != "" && s.Code == f.Code && f.Reason == ""
+	if s.Reason {
+		selected = f.Reason == row.ID
+	}
+	return selected && (s.Kind == "" || strings.HasPrefix(f.Object, s.Kind+" ")) && (s.Level == "" || s.Level == f.Level) &&
+		(s.Path == nil || s.Path.MatchString(f.Path)) && (s.Value == nil || s.Value.MatchString(f.Message))
 }
 
-func (s Sign) inObject(o Object, others *index) bool {
-	if s.Check != "" {
-		c := checks[s.Check]
-		return c.kind == o.Kind && c.holds(others, o)
-	}
-	return s.Code == "" && s.Kind == o.Kind &&
+func (s Sign) inObject(o Object) bool {
+	return s.Code == "" && !s.Reason && s.Kind == o.Kind &&
 		search(o.Fields, s.Field, func(value any) bool { return s.Value == nil || s.Value.MatchString(fmt.Sprint(value)) })
 }
 

@@ -54,7 +54,7 @@
   reason: Plaintext is never sent to a TLS port.
   fix: declare the destination's port as HTTP, or set tls.mode in a DestinationRule
   signs:
-  - {code: ISM0207, value: '^spec\.http.*destination'}
+  - {code: ISM0207, path: '^spec\.http.*(route|mirror)'}
 - id: custom-policy-on-tcp
   effect: breaks
   text: A CUSTOM AuthorizationPolicy denies the TCP connections that it matches, without asking the authorizer.
@@ -79,7 +79,7 @@
   fix: move the DestinationRule to the gateway's namespace
   see: ../tasks/gateways.md#who-uses-a-credential
   signs:
-  - {code: ISM0356, value: cannot use the secrets}
+  - {code: ISM0356, reason: true}
 - id: loopback-endpoint
   effect: breaks
   text: >-
@@ -88,15 +88,15 @@
   reason: A tenant could otherwise reach the loopback of other namespaces' pods.
   fix: move the ServiceEntry to the root namespace, and route to a Service instead
   signs:
-  - {code: ISM0242, value: on loopback}
-  - {code: ISM0204, value: on loopback}
+  - {code: ISM0242, reason: true}
+  - {code: ISM0204, reason: true}
 - id: headless-routes
   effect: breaks
   text: A VirtualService does not apply to a sidecar's requests to a headless Service.
   reason: The client's sidecar passes the connection to the pod that the client chose, without reading it.
   fix: route a Service that has a cluster IP
   signs:
-  - {check: routesHeadlessService}
+  - {reason: true, about: "any route for a headless Service, also by a wildcard"}
 - id: entry-as-parent
   effect: breaks
   text: A Gateway API route cannot have a ServiceEntry as its parent.
@@ -117,7 +117,7 @@
     add the pods' namespace to exportTo if the route is meant to be served, and otherwise remove the Gateway from the
     VirtualService
   signs:
-  - {code: ISM0261, value: Istio would not}
+  - {code: ISM0261, reason: true}
 - id: mtls-stays-on
   effect: may-open
   text: >-
@@ -134,7 +134,7 @@
   reason: Port settings replace all of the host's, as Istio's reference says.
   fix: repeat tls for that port
   signs:
-  - {check: portOmitsDisable}
+  - {reason: true, about: "any DestinationRule that has the mode DISABLE, and a port without tls"}
 - id: name-at-listed-host
   effect: may-open
   text: >-
@@ -143,21 +143,21 @@
   reason: The virtual IP selects the host, so that clients without SNI work.
   fix: to restrict the names, route the host through an egress gateway
   signs:
-  - {check: entryUnderRegistryOnly}
+  - {reason: true, about: "the first ServiceEntry with HTTP or TLS ports under REGISTRY_ONLY"}
 - id: headless-server-names
   effect: may-open
   text: With ISTIO_MUTUAL, subjectAltNames are not checked for a headless Service. The pod's own identity is.
   reason: The client's sidecar passes the connection to the pod that the client chose.
   fix: use a Service that has a cluster IP
   signs:
-  - {check: namesHeadlessServer}
+  - {reason: true, about: "any DestinationRule that has subjectAltNames for a headless Service"}
 - id: several-authorizers
   effect: may-open
   text: A workload can have CUSTOM policies with different providers. Istio denies all that those policies match.
   reason: Each policy asks its own provider.
   fix: if the policies select the same workload, check that its requests are meant to be served
   signs:
-  - {check: addsAuthorizer}
+  - {reason: true, about: "any AuthorizationPolicy that names a second provider in its namespace"}
 - id: shadowed-at-gateway
   effect: may-break
   text: A namespace's routes through its own Gateway take precedence over other namespaces' routes, even a catch-all route.
@@ -165,7 +165,7 @@
   fix: narrow the route that takes precedence, or move the Gateway to a namespace without routes
   see: namespaces.md#gateways
   signs:
-  - {code: ISM0225, value: at the gateway}
+  - {code: ISM0225, reason: true}
 - id: routes-between-namespaces
   effect: may-break
   text: >-
@@ -175,8 +175,8 @@
   fix: keep one VirtualService for the host, in the service's or a root namespace
   see: namespaces.md#virtualservices-in-the-mesh
   signs:
-  - {check: contestsHost}
-  - {code: ISM0225, value: through their own ServiceEntry}
+  - {reason: true, about: "any VirtualService that competes with another namespace for a host"}
+  - {code: ISM0225, reason: true}
   - {code: ISM0229, kind: VirtualService}
 - id: scope-hides-no-routes
   effect: may-break
@@ -186,7 +186,7 @@
   reason: A Sidecar selects hosts, and exportTo selects the clients of routes.
   fix: limit the VirtualService with exportTo, or list its namespace in the Sidecars
   signs:
-  - {check: hiddenBySidecar}
+  - {reason: true, about: "any VirtualService that routes another namespace's Service, and that a Sidecar omits"}
 - id: policy-closes-undeclared-port
   effect: may-break
   text: If a RequestAuthentication copies claims or the payload into headers, its workloads' ports that declare no protocol accept only HTTP.
@@ -209,7 +209,7 @@
   fix: route the host through a gateway, or add a workloadSelector
   see: ../tasks/gateways.md#who-uses-a-credential
   signs:
-  - {code: ISM0356, level: warning, value: without a workloadSelector}
+  - {code: ISM0356, level: warning, reason: true}
 - id: client-certificate-at-gateway
   effect: may-break
   text: A gateway does not pass its client's certificate on in x-forwarded-client-cert.
@@ -224,7 +224,7 @@
   reason: Routes belong to a service, and those headers control the proxies.
   fix: name the address in a ServiceEntry, or use another header
   signs:
-  - {code: ISM0114, kind: VirtualService, level: warning, value: '^\S*(hosts|headers)'}
+  - {code: ISM0114, kind: VirtualService, level: warning, path: 'hosts|headers'}
 - id: protocol-to-services
   effect: may-break
   text: useClientProtocol and proxyProtocol apply only where a DestinationRule turns mTLS off, or to external hosts.
@@ -255,7 +255,7 @@
   fix: if clients dial an address, list it in addresses
   see: protocols.md#routing-by-host-and-sni
   signs:
-  - {check: takesTCPPort}
+  - {reason: true, about: "any ServiceEntry that has a TCP port and no addresses"}
 - id: both-route-apis
   effect: may-break
   text: >-
@@ -271,14 +271,14 @@
   reason: A client must not choose the name that is verified.
   fix: set sni to a name in the server's certificate
   signs:
-  - {check: originatesWithoutSNI}
+  - {reason: true, about: "any DestinationRule that originates TLS to a Service without sni"}
 - id: tcp-route-to-http-port
   effect: may-break
   text: A tcp or tls route cannot lead to a port that declares HTTP, if its pods have sidecars.
   reason: Sidecars negotiate HTTP/2 with each other on such a port.
   fix: use an http route, or declare no protocol on the port
   signs:
-  - {code: ISM0207, value: '^spec\.(tcp|tls).*destination'}
+  - {code: ISM0207, path: '^spec\.(tcp|tls).*(route|mirror)'}
 - id: second-virtual-service
   effect: may-break
   text: >-
@@ -295,7 +295,7 @@
   fix: delete the routes that are not meant to apply
   see: protocols.md#externalname-services
   signs:
-  - {check: routesAliasAndTarget}
+  - {reason: true, about: "any route for an alias of a routed host"}
 - id: address-before-host
   effect: depends
   text: >-
@@ -314,7 +314,7 @@
   reason: A listed name must not open every address.
   fix: list the address in addresses
   signs:
-  - {check: entryUnderRegistryOnly}
+  - {reason: true, about: "the first ServiceEntry with HTTP or TLS ports under REGISTRY_ONLY"}
 - id: range-without-routes
   effect: depends
   text: >-

@@ -67,11 +67,15 @@ type Sign struct {
 	// Code selects findings instead of objects.
 	Code  string     `json:"code"`
 	Level mesh.Level `json:"level"`
-	// Check names one of the functions in checks.go, and stands alone.
-	Check string `json:"check"`
+	// Reason selects the findings whose reason is the row's ID. No other sign selects a finding that has a reason.
+	Reason bool `json:"reason"`
+	// About describes the objects that have such a finding, if the manual has no code for it.
+	About string `json:"about"`
+	// Path matches a finding's field path.
+	Path *regexp.Regexp `json:"path"`
 	// Field must be present in the object. Its keys are separated by dots, and lists are searched.
 	Field string `json:"field"`
-	// Value matches the value of Field, or a finding's "PATH: MESSAGE".
+	// Value matches the value of Field, or the injector's warning in a finding.
 	Value *regexp.Regexp `json:"value"`
 }
 

@@ -9,8 +9,6 @@ import (
 	"strings"
 	"testing"
 
-	"sigs.k8s.io/yaml"
-
 	"isthmus.dev/isthmus/internal/golden"
 	"isthmus.dev/isthmus/mesh"
 )
@@ -97,13 +95,13 @@ func tableRow(t *testing.T, row Row) string {
 	}
 	var signs []string
 	for _, s := range row.Signs {
-		switch c, known := checks[s.Check]; {
-		case known:
-			signs = append(signs, "any "+c.kind+" that "+c.about)
+		switch {
+		case s.About != "":
+			signs = append(signs, s.About)
 		case slices.ContainsFunc(mesh.Codes(), func(c mesh.Code) bool { return c.ID == s.Code }):
 			signs = append(signs, fmt.Sprintf("[%s](findings.md#%s)", s.Code, strings.ToLower(s.Code)))
-		case s.Check != "" || s.Code != "":
-			t.Errorf("row %s has an unknown check or code: %+v", row.ID, s)
+		case s.Reason || s.Code != "":
+			t.Errorf("row %s has an unknown code, or a reason without a description: %+v", row.ID, s)
 		case s.Field != "":
 			signs = append(signs, s.Kind+" `"+s.Field[strings.LastIndex(s.Field, ".")+1:]+"`")
 		default:
@@ -111,53 +109,4 @@ func tableRow(t *testing.T, row Row) string {
 		}
 	}
 	return fmt.Sprintf("| `%s`<br>%s | %s | %s | %s |\n", row.ID, text, row.Reason, fix, strings.Join(slices.Compact(signs), ", "))
-}
-
-// The comparison shows that each row is found. These are also the similar objects that must get no finding.
-func TestFindingsNeedTheWholeSign(t *testing.T) {
-	const (
-		web     = "Service shop {clusterIP: 10.0.0.1}; "
-		foreign = "VirtualService other {hosts: [a.shop.svc.cluster.local]"
-		queue   = "ServiceEntry shop {ports: [{protocol: tcp}]"
-	)
-	for objects, want := range map[string]string{
-		"Service shop {clusterIP: None}; VirtualService shop {hosts: [a]}":                "headless-routes",
-		"Service shop {clusterIP: None}; VirtualService shop {hosts: [a], gateways: [g]}": "",
-
-		"VirtualService shop {hosts: [a]}; " + foreign + "}":                "routes-between-namespaces",
-		"VirtualService shop {hosts: [a]}; " + foreign + ", exportTo: [.]}": "",
-		"VirtualService shop {hosts: ['*.shop.svc.cluster.local']}":         "",
-		"VirtualService istio-system {hosts: ['*.local']}":                  "",
-
-		web + foreign + "}; Sidecar shop {egress: [{hosts: [./*]}]}":          "scope-hides-no-routes",
-		web + foreign + "}; Sidecar shop {egress: [{hosts: [./*, other/*]}]}": "",
-
-		queue + ", resolution: DNS}":                         "entry-takes-port",
-		queue + ", resolution: DNS, addresses: [192.0.2.1]}": "",
-		queue + "}": "",
-
-		"Ingress shop {ingressClassName: istio}":         "kubernetes-ingress",
-		"Ingress shop {ingressClassName: nginx}":         "",
-		"VirtualService shop {hosts: 7, gateways: {}}":   "",
-		"DestinationRule shop {trafficPolicy: [[null]]}": "",
-	} {
-		var all []Object
-		for text := range strings.SplitSeq(objects, "; ") {
-			words := strings.SplitN(text, " ", 3)
-			o := Object{Kind: words[0], Namespace: words[1], Name: "a"}
-			if err := yaml.Unmarshal([]byte("spec: "+words[2]), &o.Fields); err != nil {
-				t.Fatal(err)
-			}
-			all = append(all, o)
-		}
-		var rows []string
-		for _, m := range Detect(all, []mesh.Finding{{Code: mesh.CodeInvalid, Level: mesh.LevelWarning}}) {
-			if m.Row.Effect.Level() != "" {
-				rows = append(rows, m.Row.ID)
-			}
-		}
-		if got := strings.Join(slices.Compact(rows), " "); got != want {
-			t.Errorf("%s: got %q, want %q", objects, got, want)
-		}
-	}
 }

@@ -14,6 +14,9 @@ const (
 	SharedPrefix = "istio-shared-configmap-" // followed by a revision, on AKS
 )
 
+// Truncated is the reason of a finding that stands for further ones, which may concern any object.
+const Truncated = "truncated"
+
 // MayHoldMeshConfig reports whether a ConfigMap is named like that of a revision. It is one only if it has MeshKey.
 func MayHoldMeshConfig(name string) bool {
 	return name == "istio" || strings.HasPrefix(name, "istio-") && name != RootMap && !strings.HasPrefix(name, "istio-sidecar-injector")

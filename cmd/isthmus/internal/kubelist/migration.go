@@ -103,7 +103,7 @@ func MigrationOf(inventory istioinstall.Inventory) migrate.Input {
 		Analyze: func(objects []map[string]any, settings map[string]any) []mesh.Finding {
 			after := kube.ContentsOf(append(slices.Clip(objects), settings), domain)
 			reported := slices.DeleteFunc(after.Reported, func(f mesh.Finding) bool { return !slices.Contains(outlasting, f.Code) })
-			return analyze.Cluster{Updates: after.Updates, Reported: reported}.Findings("")
+			return append(analyze.Cluster{Updates: after.Updates, Reported: reported}.Findings(""), analyze.Differences(after.Updates)...)
 		},
 	}
 }

@@ -10,6 +10,7 @@ import (
 	"isthmus.dev/isthmus/internal/envoyfilter"
 	"isthmus.dev/isthmus/internal/guard"
 	"isthmus.dev/isthmus/internal/istiodiff"
+	"isthmus.dev/isthmus/internal/istioinstall"
 	"isthmus.dev/isthmus/internal/istiotrust"
 	"isthmus.dev/isthmus/internal/settings"
 	"isthmus.dev/isthmus/mesh"
@@ -160,7 +161,7 @@ func (p *planner) compareWithIstio() {
 		case f == nil:
 			more = append(more, mesh.Finding{Code: codeDifference, Level: level, Object: m.Object, Message: m.Row.Text, Fix: m.Row.Fix})
 		case !isError(*f):
-			f.Level, f.Fix = level, cmp.Or(m.Row.Fix, f.Fix)
+			f.Level, f.Message, f.Fix = level, cmp.Or(f.Message, m.Row.Text), cmp.Or(m.Row.Fix, f.Fix)
 		}
 	}
 	p.findings = append(p.findings, more...)
@@ -218,7 +219,7 @@ func (p *planner) assignFindings() {
 		case f.Level == mesh.LevelWarning && f.Code != mesh.CodeSkipped:
 			p.Warnings = append(p.Warnings, f)
 		case !isError(f):
-		case p.meshWide(f), strings.Contains(f.Message, "more findings are not shown"): // those may be in any namespace
+		case p.meshWide(f), f.Reason == istioinstall.Truncated: // those may be in any namespace
 			p.Blockers = append(p.Blockers, f)
 		default:
 			p.namespace(namespace).Blockers = append(p.namespace(namespace).Blockers, f)

@@ -101,10 +101,13 @@ func filesToMigrate(g *cli.Globals, offline Config, request *admin.ApplyRequest,
 		text, _ := json.Marshal(settings) // decoded JSON always encodes
 		// The conversion has reported its findings.
 		converted, _ := config.DecodeForKubernetes([]config.File{{Data: text, ClusterDomain: domain}}, "")
+		updates := output.Map(slices.Concat(objects, converted), func(o config.Object) mesh.Update {
+			return mesh.SetObject{Name: o.ID(), Value: o.Value}
+		})
 		if hasPods {
 			converted = append(converted, offline.Pods(after)...)
 		}
-		return offline.Analyze(nil, slices.Concat(objects, converted))
+		return append(offline.Analyze(nil, slices.Concat(objects, converted)), offline.Differences(updates)...)
 	}
 	return in
 }

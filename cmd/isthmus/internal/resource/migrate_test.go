@@ -81,7 +81,7 @@ func (c *istioCluster) runWithStderr(t testing.TB, stdin string, args ...string)
 	streams.Tunnel = func(cli.Kubernetes) (cli.Tunnel, error) { return cli.Tunnel{}, errors.New("no control plane") }
 	code = cli.Run(t.Context(), streams, clitest.Root(func(g *cli.Globals) []*cobra.Command {
 		return resource.Commands(g, resource.Config{
-			Analyze: analyze.Alone, Kubernetes: c.read, Pods: kubelist.CompiledPods, Migration: c.migration,
+			Analyze: analyze.Alone, Differences: analyze.Differences, Kubernetes: c.read, Pods: kubelist.CompiledPods, Migration: c.migration,
 		})
 	}), args)
 	if code != 0 && code != exitFindings {

@@ -21,6 +21,8 @@ type Config struct {
 	// Kubernetes reads a cluster from its API server. If RBAC forbids reading all namespaces, it reads the named one.
 	// An empty domain means that of the installed control plane.
 	Kubernetes func(ctx context.Context, from cli.Kubernetes, namespace string, domain mesh.ClusterDomain) (*Cluster, error)
+	// Differences finds what Istio treats differently.
+	Differences func([]mesh.Update) []mesh.Finding
 	// Pods compiles the Pods among some objects.
 	Pods func(objects []map[string]any) []config.Object
 	// Migration reads a cluster for migrate.
