@@ -97,13 +97,20 @@ func (h *Host) bridgeSNI(e *Exporter, port uint32, slot mesh.Slot, part selector
 }
 
 // writeBridgeTLS appends the transport socket for Istio's gateway in a cluster. It accepts the service's accounts from both meshes.
+// On a network that clusters share, the gateway may choose a moved pod in any of them.
 func (h *Host) writeBridgeTLS(l *linker, p mesh.Port, c mesh.ClusterName) {
-	var identities []string
-	for _, id := range h.identities(c) {
+	var ours, identities []string
+	for _, server := range h.servers() {
+		if server == h.Self.Cluster || h.HasBridge(server) {
+			ours = append(ours, h.identities(server)...)
+		}
+	}
+	for _, id := range ours {
 		if _, path, _ := strings.Cut(id, "/ns/"); path != mesh.SystemNamespace+"/sa/"+mesh.EdgeAccount {
 			identities = append(identities, id, "spiffe://"+string(h.Self.istio)+"/ns/"+path)
 		}
 	}
+	identities = slices.Compact(slices.Sorted(slices.Values(identities)))
 	offer := offerBridgeTCP
 	if p.Protocol.IsHTTP() {
 		offer = offerIstioHTTP
