@@ -95,6 +95,10 @@ func planCodes() []Code {
 		{"ISM0172", "Cluster uses IPv6", "",
 			"The cluster's primary IP family is IPv6. Sidecars carry only IPv4, so no namespace can move.",
 			"Keep Istio in this cluster, or use one with IPv4 as its primary family."},
+		{"ISM0173", "Setting of Istio is not carried over", "",
+			"A Helm value, a meshConfig field or a setting of the east-west gateway's Service differs from Istio's default. " +
+				"The plan has no counterpart for it, and does not know it to be harmless. Only `isthmus migrate` reports it.",
+			"Check that applications work without it, or set what the finding names."},
 		{"ISM0180", "Istio spans clusters", "",
 			"A remote Secret or an east-west gateway shows that Istio serves names from other clusters, which a moved client would lose. " +
 				"The plan lacks one of those clusters, or one of them is not prepared yet.",

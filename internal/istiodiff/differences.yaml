@@ -1,12 +1,11 @@
 # See Row in istiodiff.go. After a change, run: go test ./internal/istiodiff -update
 - id: kubernetes-ingress
   effect: breaks
-  text: Kubernetes Ingress objects of class istio are not served.
+  text: Kubernetes Ingress objects are not served.
   reason: The Ingress API is frozen, and both kinds of Gateway can express every Ingress.
   fix: replace the Ingress with a Gateway and its routes
   signs:
-  - {kind: Ingress, field: spec.ingressClassName, value: ^istio$}
-  - {kind: Ingress, field: metadata.annotations, value: 'kubernetes\.io/ingress\.class:istio[] ]'}
+  - {reason: true, about: "any Ingress that Istio serves by its IngressClass, its annotation or ingressControllerMode"}
 - id: envoy-filter
   effect: breaks
   text: >-

@@ -54,7 +54,7 @@ var (
 	qualifiedKey = regexp.MustCompile(`^[a-z0-9.-]+\.(io|dev)/[A-Za-z][\w.-]*$`)
 	inChart      = regexp.MustCompile(`\b(?:15\d{3}|10250)\b|(?:key: |")[a-z0-9.-]+\.(?:io|dev)/[A-Za-z][\w.-]*|app\.kubernetes\.io/[\w-]+`)
 	// notLabels look like qualified keys: API versions, appProtocol values, controller names and token claims.
-	notLabels = regexp.MustCompile(`/v\d\w*$|^kubernetes\.io/(h2c|wss?)$|^(authentication|addonmanager)\.kubernetes\.io/|/gateway-controller$`)
+	notLabels = regexp.MustCompile(`/v\d\w*$|^kubernetes\.io/(h2c|wss?)$|^(authentication|addonmanager)\.kubernetes\.io/|/(gateway|ingress)-controller$`)
 )
 
 // kubernetesKeys are the constants of Kubernetes' packages that the source uses in place of literals.

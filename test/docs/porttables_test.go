@@ -108,6 +108,10 @@ var portTables = []struct {
 		{"topology.kubernetes.io/region", "implicit", "For subsets and `failoverPriority`: the `--region` of the endpoint's cluster."},
 		{"topology.istio.io/cluster topology.istio.io/network", "implicit", "For subsets and `failoverPriority`: the name of the endpoint's cluster."},
 		{"networking.istio.io/gatewayPort topology.istio.io/controlPlaneClusters", "none", "Only `isthmus migrate` reads them: the port of Istio's east-west gateway, and the sign of a remote istiod."},
+		{"networking.istio.io/cluster", "Secret", "For `isthmus migrate`: the cluster of a remote Secret."},
+		{"kubernetes.io/ingress.class ingressclass.kubernetes.io/is-default-class", "Ingress, IngressClass", "For `isthmus migrate`: whether Istio serves an Ingress."},
+		{"gateway.istio.io/name-override", "Gateway", "For `isthmus migrate`: the name of the Service with which Istio serves it."},
+		{"helm.toolkit.fluxcd.io/name kustomize.toolkit.fluxcd.io/name argocd.argoproj.io/instance argocd.argoproj.io/tracking-id", "any", "For `isthmus migrate`: the GitOps tool that manages an object."},
 	}},
 	{"## Internal labels and annotations\n\nIsthmus, Kubernetes or kubectl manage these. Do not change them.", "Name | On | Purpose", [][3]string{
 		{"sidecar.istio.io/status", "Pod", "Marks an injected pod for Kiali."},

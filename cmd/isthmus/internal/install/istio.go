@@ -25,6 +25,8 @@ type istioComparison struct {
 	istioinstall.Configuration
 	*migrate.Comparison
 	platform client.IstioReader
+	// founds is set if the command would create the federation.
+	founds bool
 }
 
 // compareIstio reads the cluster. found is the membership that the command is about to create, if any.
@@ -34,7 +36,7 @@ func compareIstio(ctx context.Context, g *cli.Globals, platform client.Platform,
 		c.Configuration = c.platform.IstioConfiguration(ctx, g.IstioNamespaces)
 	}
 	if c.TrustDomain == "" && found.federation != "" {
-		c.TrustDomain = found.cluster + "." + found.federation
+		c.TrustDomain, c.founds = found.cluster+"."+found.federation, true
 	}
 	c.Comparison = migrate.Compare(c.Configuration, time.Now())
 	return c
@@ -81,6 +83,9 @@ func (c istioComparison) checks() (out []health.Check) {
 		}
 		out = append(out, check)
 	}
+	if conflict := c.NameConflict(); conflict != nil && c.founds {
+		add(*conflict, true)
+	}
 	for _, f := range c.Problems {
 		if f.Level == mesh.LevelError || f.Object == "" { // analyze lists the settings that protect nothing
 			add(f, strict && f.Level == mesh.LevelError)
@@ -101,7 +106,8 @@ func (c istioComparison) checks() (out []health.Check) {
 // admit rejects a first installation in which pods would lose a protection. An upgrade only warns.
 func (c istioComparison) admit(p *output.Printer) error {
 	checks := c.checks()
-	if i := slices.IndexFunc(checks, func(c health.Check) bool { return c.Status == health.Fail }); i >= 0 && !c.Installed {
+	if i := slices.IndexFunc(checks, func(c health.Check) bool { return c.Status == health.Fail }); i >= 0 &&
+		(!c.Installed || c.founds && c.NameConflict() != nil) {
 		err := hint.Code(errors.New("install: "+checks[i].Message), "checks_failed")
 		return hint.Wrap(err, checks[i].Hint+"; isthmus analyze lists all such findings")
 	}

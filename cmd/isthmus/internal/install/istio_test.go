@@ -119,3 +119,14 @@ func TestInjectorsOverlapOnlyAfterAMove(t *testing.T) {
 		}
 	}
 }
+
+func TestInstallRejectsAFederationThatCoversIstiosDomain(t *testing.T) {
+	istio := []istioinstall.Source{{Kind: "ConfigMap", Namespace: "istio-system", Name: "istio", Text: "trustDomain: prod.example.com"}}
+	for _, installed := range []bool{false, true} {
+		p := platformWithIstio{&platform{}, istioinstall.Configuration{MeshConfigs: istio, Installed: installed}}
+		_, errs, code := run(t, p, "install", "--cluster", "east", "--federation", "example.com")
+		if code == 0 || len(p.applied) > 0 || !strings.Contains(errs, "within the federation's name") {
+			t.Errorf("installed %t: exit %d after %d applies: %s", installed, code, len(p.applied), errs)
+		}
+	}
+}

@@ -8,7 +8,6 @@ import (
 	"slices"
 	"strings"
 
-	corev1 "k8s.io/api/core/v1"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/client-go/metadata"
@@ -70,7 +69,7 @@ func (c Client) istioMaps(ctx context.Context, namespace string) (out []metav1.O
 	}
 	options := metav1.ListOptions{Limit: 2000}
 	for {
-		page, err := api.Resource(corev1.SchemeGroupVersion.WithResource("configmaps")).Namespace(namespace).List(ctx, options)
+		page, err := api.Resource(configMaps).Namespace(namespace).List(ctx, options)
 		if err != nil {
 			return nil, fmt.Errorf("list ConfigMaps at %s: %w", connection.Host, err)
 		}

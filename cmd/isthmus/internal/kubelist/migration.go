@@ -40,16 +40,18 @@ func (c Client) Migration(ctx context.Context, istioNamespaces []string, domain 
 	listed := map[string]bool{}
 	for _, s := range in.Istio.MeshConfigs {
 		if !listed[s.Namespace] {
-			secrets, err := c.remoteSecrets(ctx, s.Namespace)
+			secrets, err := c.istioSecrets(ctx, s.Namespace)
 			in.Objects, in.SecretsErr, listed[s.Namespace] = append(in.Objects, secrets...), cmp.Or(in.SecretsErr, err), true
 		}
-	}
-	if len(in.Istio.MeshConfigs) > 0 {
-		first := in.Istio.MeshConfigs[0]
-		name := "istio-sidecar-injector" + strings.TrimPrefix(first.Name, "istio")
-		if data, err := c.ConfigMap(ctx, first.Namespace, name); err != nil || json.Unmarshal([]byte(data["values"]), &in.IstioValues) != nil {
-			in.Unchecked = append(in.Unchecked, "which traffic Istio's sidecars capture by default: ConfigMap "+name+" has no readable values")
+		for _, source := range migrate.ValueMaps(s.Name) {
+			// The plan reports values that it lacks.
+			if u, err := c.Dynamic().Resource(configMaps).Namespace(s.Namespace).Get(ctx, source[0], metav1.GetOptions{}); err == nil {
+				in.Objects = append(in.Objects, reduced(u))
+			}
 		}
+	}
+	in.Annotations = func(namespace, secret string) map[string]string {
+		return c.secretAnnotations(context.WithoutCancel(ctx), namespace, secret)
 	}
 	return in, nil
 }
@@ -70,12 +72,7 @@ func (c Client) inventory(ctx context.Context) (istioinstall.Inventory, error) {
 			return c.Dynamic().Resource(resource).List(ctx, o)
 		})
 		err := pages.EachListItem(ctx, metav1.ListOptions{}, func(item runtime.Object) error {
-			u := item.(*unstructured.Unstructured)
-			u.SetManagedFields(nil)
-			unstructured.RemoveNestedField(u.Object, "metadata", "annotations", corev1.LastAppliedConfigAnnotation)
-			unstructured.RemoveNestedField(u.Object, "status", "containerStatuses")
-			unstructured.RemoveNestedField(u.Object, "status", "initContainerStatuses")
-			out.Objects = append(out.Objects, u.Object)
+			out.Objects = append(out.Objects, reduced(item.(*unstructured.Unstructured)))
 			return nil
 		})
 		if apierrors.IsForbidden(err) {
@@ -85,6 +82,26 @@ func (c Client) inventory(ctx context.Context) (istioinstall.Inventory, error) {
 		}
 	}
 	return out, nil
+}
+
+var configMaps = corev1.SchemeGroupVersion.WithResource("configmaps")
+
+// reduced omits the large fields that no plan reads. Of the field managers, it retains those that applied the whole object.
+func reduced(u *unstructured.Unstructured) map[string]any {
+	var appliers []metav1.ManagedFieldsEntry
+	for _, entry := range u.GetManagedFields() {
+		owned := entry.FieldsV1.GetRawString()
+		whole := entry.Operation == metav1.ManagedFieldsOperationApply && entry.Subresource == "" &&
+			(u.GetKind() != "Deployment" || strings.Contains(owned, `"f:selector"`))
+		if whole || strings.Contains(owned, corev1.LastAppliedConfigAnnotation) {
+			appliers = append(appliers, metav1.ManagedFieldsEntry{Manager: entry.Manager})
+		}
+	}
+	u.SetManagedFields(appliers)
+	unstructured.RemoveNestedField(u.Object, "metadata", "annotations", corev1.LastAppliedConfigAnnotation)
+	unstructured.RemoveNestedField(u.Object, "status", "containerStatuses")
+	unstructured.RemoveNestedField(u.Object, "status", "initContainerStatuses")
+	return u.Object
 }
 
 // outlasting are the codes that only a control plane can report, and that a move does not resolve.

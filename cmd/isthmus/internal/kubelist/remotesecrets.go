@@ -4,8 +4,11 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
+	"slices"
+	"time"
 
 	corev1 "k8s.io/api/core/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/client-go/metadata"
 	"k8s.io/client-go/rest"
 
@@ -15,8 +18,47 @@ import (
 // onlyNames prefers a table, because kubectl apply copies a Secret's contents into an annotation.
 const onlyNames = "application/json;as=Table;g=meta.k8s.io;v=v1,application/json;as=PartialObjectMetadataList;g=meta.k8s.io;v=v1"
 
-// remoteSecrets returns Istio's remote Secrets in a namespace, as objects with only a name and the label that marks them.
-func (c Client) remoteSecrets(ctx context.Context, namespace string) (out []map[string]any, err error) {
+// istioSecrets returns Istio's remote Secrets and its CA's in a namespace, as objects with only a name and the label of a remote one.
+func (c Client) istioSecrets(ctx context.Context, namespace string) (out []map[string]any, err error) {
+	add := func(name string, labels map[string]any) {
+		out = append(out, map[string]any{"apiVersion": "v1", "kind": "Secret", "metadata": map[string]any{
+			"namespace": namespace, "name": name, "labels": labels,
+		}})
+	}
+	remote, err := c.secretNames(ctx, namespace, "labelSelector", migrate.RemoteSecretLabel+"=true")
+	if err != nil {
+		return nil, err
+	}
+	for _, name := range remote {
+		add(name, map[string]any{migrate.RemoteSecretLabel: "true"})
+	}
+	named, err := c.secretNames(ctx, namespace, "fieldSelector", "metadata.name="+migrate.CASecret)
+	if slices.Contains(named, migrate.CASecret) {
+		add(migrate.CASecret, nil)
+	}
+	return out, err
+}
+
+// secretAnnotations returns nil if the user may not get the Secret. The plan then says that it does not know its cluster.
+func (c Client) secretAnnotations(ctx context.Context, namespace, name string) map[string]string {
+	ctx, cancel := context.WithTimeout(ctx, 10*time.Second)
+	defer cancel()
+	connection, err := connectionTo(c.At)
+	if err != nil {
+		return nil
+	}
+	api, err := metadata.NewForConfig(connection)
+	if err != nil {
+		return nil
+	}
+	found, err := api.Resource(corev1.SchemeGroupVersion.WithResource("secrets")).Namespace(namespace).Get(ctx, name, metav1.GetOptions{})
+	if err != nil {
+		return nil
+	}
+	return found.Annotations
+}
+
+func (c Client) secretNames(ctx context.Context, namespace, selector, value string) (names []string, err error) {
 	connection, err := connectionTo(c.At)
 	if err != nil {
 		return nil, err
@@ -28,7 +70,7 @@ func (c Client) remoteSecrets(ctx context.Context, namespace string) (out []map[
 		return nil, fmt.Errorf("connect to %s: %w", connection.Host, err)
 	}
 	body, err := api.Get().Namespace(namespace).Resource("secrets").SetHeader("Accept", onlyNames).
-		Param("labelSelector", migrate.RemoteSecretLabel+"=true").Param("includeObject", "None").DoRaw(ctx)
+		Param(selector, value).Param("includeObject", "None").DoRaw(ctx)
 	var list struct {
 		Rows  []struct{ Cells [1]string }
 		Items []struct{ Metadata struct{ Name string } }
@@ -39,16 +81,11 @@ func (c Client) remoteSecrets(ctx context.Context, namespace string) (out []map[
 	if err != nil {
 		return nil, fmt.Errorf("list the names of Secrets in %s: %w", namespace, err)
 	}
-	add := func(name string) {
-		out = append(out, map[string]any{"apiVersion": "v1", "kind": "Secret", "metadata": map[string]any{
-			"namespace": namespace, "name": name, "labels": map[string]any{migrate.RemoteSecretLabel: "true"},
-		}})
-	}
 	for _, row := range list.Rows {
-		add(row.Cells[0])
+		names = append(names, row.Cells[0])
 	}
 	for _, item := range list.Items {
-		add(item.Metadata.Name)
+		names = append(names, item.Metadata.Name)
 	}
-	return out, nil
+	return names, nil
 }

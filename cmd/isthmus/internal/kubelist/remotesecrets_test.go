@@ -20,7 +20,7 @@ func TestRemoteSecretsAreListedOnlyByName(t *testing.T) {
 			return
 		}
 		if !strings.HasPrefix(r.Header.Get("Accept"), "application/json;as=Table") || r.FormValue("includeObject") != "None" ||
-			r.FormValue("labelSelector") != "istio/multiCluster=true" {
+			r.FormValue("labelSelector") != "istio/multiCluster=true" && r.FormValue("fieldSelector") != "metadata.name=cacerts" {
 			t.Errorf("the request is for more than names: %s %v", r.URL, r.Header)
 		}
 		_, _ = io.WriteString(w, `{"kind": "Table", "rows": [{"cells": ["to-west", "Opaque", 1, "2d"]}]}`)
@@ -31,10 +31,10 @@ func TestRemoteSecretsAreListedOnlyByName(t *testing.T) {
 	if err := os.WriteFile(c.At.Kubeconfig, []byte(config), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	if got, err := c.remoteSecrets(t.Context(), "istio-system"); err != nil || !strings.Contains(fmt.Sprint(got), "name:to-west") {
+	if got, err := c.istioSecrets(t.Context(), "istio-system"); err != nil || !strings.Contains(fmt.Sprint(got), "name:to-west") {
 		t.Errorf("got %v, %v", got, err)
 	}
-	if got, err := c.remoteSecrets(t.Context(), "closed"); err == nil {
+	if got, err := c.istioSecrets(t.Context(), "closed"); err == nil {
 		t.Errorf("a denied request yields %v", got)
 	}
 }

@@ -131,9 +131,7 @@ func (p *planner) servedByIstio(o *object) bool {
 		parts = append([]any{o.fields["status"]}, list(o.fields, "status.listeners")...)
 	}
 	return len(parts) > 0 && !slices.ContainsFunc(parts, func(part any) bool {
-		return slices.ContainsFunc(list(part, "conditions"), func(c any) bool {
-			return text(c, "status") == "False" && (text(c, "type") == "Accepted" || text(c, "type") == "ResolvedRefs")
-		})
+		return hasCondition(part, "Accepted", "False") || hasCondition(part, "ResolvedRefs", "False")
 	})
 }
 
@@ -166,10 +164,12 @@ func (p *planner) compareWithIstio() {
 	}
 	p.findings = append(p.findings, more...)
 	if len(list(p.spec, settings.LuaNamespaces.Field)) > 0 {
-		p.Differences = append(p.Differences, "Lua runs only for the namespaces in luaNamespaces. A script can read the "+
-			"keys of the proxies that run it, so check who may write EnvoyFilters there before you apply the MeshSettings.")
+		p.Differences = append(p.Differences, luaWarning)
 	}
 }
+
+const luaWarning = "Lua runs only for the namespaces in luaNamespaces. A script can read the keys of the proxies that run it, " +
+	"so check who may write EnvoyFilters there before you apply the MeshSettings."
 
 func (p *planner) block(code, object, message, fix string) {
 	p.findings = append(p.findings, mesh.Finding{Code: code, Level: mesh.LevelError, Object: object, Message: message, Fix: fix})
@@ -240,7 +240,7 @@ func (p *planner) usedElsewhere(o *object) (sidecars, gateways bool) {
 		return false, false
 	}
 	switch o.kind {
-	case config.KindGateway, "Ingress":
+	case config.KindGateway, "Ingress", "Issuer":
 		return false, true
 	case config.KindServiceEntry, config.KindService:
 		return true, true

@@ -1,7 +1,9 @@
 // Package migrate plans a move from Istio. It converts Istio's meshConfig to MeshSettings (convert.go), finds the protections that
 // a cluster's MeshSettings lacks (compare.go), runs the injector over each workload (workloads.go), analyzes the state after the move
 // (after.go, surroundings.go), and lists the commands that lead there (steps.go, removal.go). It reads and changes nothing itself.
-// For an Istio that spans clusters (links.go), group.go combines the clusters' plans, with exports.go and groupsteps.go.
+// values.go and ingress.go account for Istio's Helm values and its gateways, and owners.go finds the tools that manage an object.
+// For an Istio that spans clusters (links.go), group.go combines the clusters' plans, with flat.go, exposure.go, exports.go and
+// groupsteps.go.
 package migrate
 
 import (
@@ -41,6 +43,7 @@ const (
 	codeOtherMesh     = "ISM0170"
 	codeInjector      = "ISM0171"
 	codeIPFamily      = "ISM0172"
+	codeValue         = "ISM0173"
 
 	codeSpans  = "ISM0180"
 	codeLayout = "ISM0181"
@@ -129,6 +132,19 @@ func unknown(what, why string) mesh.Finding {
 
 // Findings returns all findings.
 func (c *Comparison) Findings() []mesh.Finding { return slices.Concat(c.Problems, c.Gaps) }
+
+// NameConflict returns an error if the federation's name would turn trustIstio off, and otherwise nil.
+func (c *Comparison) NameConflict() *mesh.Finding {
+	_, federation, _ := strings.Cut(c.in.TrustDomain, ".")
+	for _, r := range c.revisions {
+		if istiotrust.Covers(federation, r.domain()) {
+			return new(r.finding(codeTrust, "trustDomain",
+				"Istio's trust domain "+r.domain()+" is within the federation's name "+federation+", so the two meshes cannot trust each other",
+				"create the federation with a name that Istio's trust domain does not end with"))
+		}
+	}
+	return nil
+}
 
 // TrustsIstio reports whether the stored MeshSettings has trustIstio.
 func (c *Comparison) TrustsIstio() bool { return c.have.Istio != nil }

@@ -34,6 +34,7 @@ type revision struct {
 	istioinstall.Source
 	written  fields // the meshConfig
 	operator fields // the spec of an IstioOperator
+	values   fields // the Helm values, with the meshConfig; only a plan reads them
 	// spec is the valid MeshSettings spec that matches written, and compiled is what it means.
 	spec     fields
 	compiled *rule.Mesh

@@ -125,9 +125,7 @@ func (m *member) export(namespace string, objects []*object) (served []*object, 
 			}
 			m.exports.add(annotate("=true"), annotate("-"))
 		}
-		if !slices.ContainsFunc(list(m.find(config.KindServiceExport, namespace, o.name), "status.conditions"), func(c any) bool {
-			return text(c, "type") == "Ready" && text(c, "status") == "True"
-		}) {
+		if !hasCondition(m.find(config.KindServiceExport, namespace, o.name)["status"], "Ready", "True") {
 			pending = append(pending, "serviceexport/"+o.name)
 		}
 	}
@@ -169,6 +167,9 @@ func (m *member) sortServices(namespace string, objects []*object) (served []*ob
 			crosses = false
 			m.warnAcross(o.id(), "the name of a headless Service reaches only the client's cluster",
 				"if other clusters call it, give them a Service with a cluster IP")
+		} else if !crosses && len(pods) > 0 && m.calledDirectly(o) {
+			m.warnAcross(o.id(), "Istio's clients on the shared network reach its pods directly, but moved clients in other clusters will not",
+				"if other clusters call it, give its pods sidecars, and let Istio's east-west gateway serve it")
 		}
 		if crosses && len(pods) > 0 {
 			served = append(served, o)
@@ -191,10 +192,20 @@ func (m *member) exportTo(service *object) rule.ExportTo {
 	return texts(list(m.first().written, "defaultServiceExportTo"))
 }
 
+func (m *member) hostOf(service *object) string {
+	domain, _ := m.istioValue("global.proxy.clusterDomain").(string)
+	return service.name + "." + service.namespace + ".svc." + cmp.Or(domain, string(m.input.ClusterDomain), defaultDomain)
+}
+
+// calledDirectly reports whether Istio's clients in another cluster reach a Service without a gateway.
+func (m *member) calledDirectly(service *object) bool {
+	return text(service.fields, "spec.internalTrafficPolicy") != "Local" && !slices.Contains(m.eastWestServices, service) &&
+		slices.ContainsFunc(m.neighbours, func(other *member) bool { return !other.keepsLocal(m.hostOf(service)) })
+}
+
 // callers returns the clusters in which Istio's clients reach a Service through this cluster's east-west gateway.
 func (m *member) callers(service *object) []*member {
-	domain, _ := m.istioValue("global.proxy.clusterDomain").(string)
-	host := service.name + "." + service.namespace + ".svc." + cmp.Or(domain, string(m.input.ClusterDomain), defaultDomain)
+	host := m.hostOf(service)
 	audience, passes := m.exportTo(service).For(service.namespace), false
 	for _, o := range m.crossings {
 		for _, server := range list(o.fields, "spec.servers") {

@@ -55,6 +55,8 @@ type member struct {
 	name, istioID string
 	// watchers are the clusters whose istiod watches this one, and whose clients therefore call it.
 	watchers []*member
+	// neighbours are the other clusters of its network, whose pods call its own directly.
+	neighbours []*member
 	// exported are the namespaces that it exports, and exports are the commands that are still needed for that.
 	exported []string
 	exports  script
@@ -85,6 +87,7 @@ func NewGroup(inputs []Input) GroupPlan {
 	g.completeSettings()
 	for _, m := range g.members {
 		m.check()
+		m.checkExposure()
 	}
 	if g.linked {
 		g.shareServices()
@@ -172,16 +175,18 @@ func (g *group) findStage() {
 	for _, m := range g.members {
 		m.meshPods, m.meshHasIstio = pods, hasIstio
 		m.checkDedicatedGateway()
+		m.blockStrays()
 	}
 }
 
-// watchedBy returns the cluster of a remote Secret, or nil. A name that istioctl did not choose must contain the cluster's.
-func (g *group) watchedBy(secret *object) (found *member) {
-	id, usual := strings.CutPrefix(secret.name, remoteSecretPrefix)
-	for _, m := range g.members {
-		matches := strings.EqualFold(id, m.istioID) || !usual && strings.Contains("-"+id+"-", "-"+strings.ToLower(m.istioID)+"-")
-		if matches && (found == nil || len(m.istioID) > len(found.istioID)) {
-			found = m
+// watchedBy returns the cluster of one of m's remote Secrets, or nil. Without istioctl's name or annotation, the name must contain it.
+func (m *member) watchedBy(secret *object) (found *member) {
+	id := m.clusterOf(secret, output.Map(m.group.members, func(other *member) string { return other.istioID })...)
+	for _, other := range m.group.members {
+		matches := strings.EqualFold(id, other.istioID) ||
+			id == secret.name && strings.Contains("-"+id+"-", "-"+strings.ToLower(other.istioID)+"-")
+		if matches && (found == nil || len(other.istioID) > len(found.istioID)) {
+			found = other
 		}
 	}
 	return found
@@ -191,11 +196,11 @@ func (g *group) watchedBy(secret *object) (found *member) {
 func (g *group) findWatchers() {
 	for _, m := range g.members {
 		for _, secret := range m.secrets {
-			switch other := g.watchedBy(secret); {
-			case strings.EqualFold(secret.name, remoteSecretPrefix+m.istioID):
+			switch other := m.watchedBy(secret); {
+			case other == m && strings.EqualFold(m.clusterOf(secret, m.istioID), m.istioID):
 			case other == nil, other == m, slices.Contains(other.watchers, m):
 				m.blockAll(codeSpans, secret.id(), "the plan lacks the cluster of this remote Secret",
-					"add its context to --contexts; if the plan has that cluster, name the Secret "+remoteSecretPrefix+"CLUSTER")
+					"add its context to --contexts; if the plan has that cluster, annotate the Secret "+clusterAnnotation+"=CLUSTER")
 			default:
 				other.watchers = append(other.watchers, m)
 			}
@@ -213,11 +218,7 @@ func (g *group) findWatchers() {
 	}
 }
 
-func (m *member) network() string {
-	return labelsOf(m.find(config.KindNamespace, "", m.istioNamespace()))[networkLabel]
-}
-
-// checkLayout blocks what is not a primary cluster with a network of its own, in the mesh of the earlier ones.
+// checkLayout blocks what is not a primary cluster with an east-west gateway, in the mesh of the earlier ones.
 func (m *member) checkLayout(earlier []*member) {
 	block := func(applies bool, message, fix string) {
 		if applies {
@@ -229,14 +230,12 @@ func (m *member) checkLayout(earlier []*member) {
 		m.blockRemoteIstiod()
 		return
 	}
-	const ownNetwork = "in Istio, first give each cluster a network of its own, with an east-west gateway and a Gateway with AUTO_PASSTHROUGH"
 	for i, other := range earlier {
 		both := "this cluster and " + other.input.Context
 		if m.istioID == other.istioID {
 			m.blockAll(codeLayout, "", both+" are both Istio's cluster "+m.istioID, "pass each cluster of one mesh once")
 			return
 		}
-		block(m.network() != "" && m.network() == other.network(), both+" share the network "+m.network(), ownNetwork)
 		sorted := func(roots [][]byte) []byte {
 			return bytes.Join(slices.SortedFunc(slices.Values(roots), bytes.Compare), nil)
 		}
@@ -252,10 +251,11 @@ func (m *member) checkLayout(earlier []*member) {
 	switch {
 	case len(m.watchers) == 0:
 	case len(m.eastWest) == 0:
-		m.blockAll(codeLayout, "", "Istio has no east-west gateway here, through which moved clients would reach its pods", ownNetwork)
+		m.blockAll(codeLayout, "", "Istio has no east-west gateway here, through which moved clients would reach its pods",
+			"install Istio's chart gateway in "+m.istioNamespace()+" with networkGateway="+cmp.Or(m.network(), "flat")+
+				" and an internal load balancer, and a Gateway with AUTO_PASSTHROUGH; no pod needs a restart")
 	default:
-		block(m.network() == "", "namespace "+m.istioNamespace()+" lacks the label "+networkLabel+", by which Istio locates moved pods",
-			"set that label to the cluster's network")
+		m.checkNetwork()
 		block(len(m.gatewayAddresses()) == 0, "Istio's east-west gateway has no external address",
 			"give its Service a load balancer, or list the address in its externalIPs")
 		for _, o := range m.eastWest {

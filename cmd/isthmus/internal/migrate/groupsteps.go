@@ -16,15 +16,19 @@ func (g *group) each(plan func(*member)) {
 
 // planSteps prepares all clusters before a pod moves, and removes nothing before all pods have. It returns what to do without a step.
 func (g *group) planSteps() (otherwise string) {
-	if slices.ContainsFunc(g.members, func(m *member) bool { return len(m.Blockers) > m.awaited }) {
+	if slices.ContainsFunc(g.members, func(m *member) bool { return len(m.Blockers) > len(m.awaited) }) {
 		return resolveFirst
 	}
 	g.each((*member).installStep)
 	g.each((*member).joinStep)
 	g.each((*member).settingsStep)
-	g.each((*member).offlineCertifyStep)
+	g.each((*member).certifyStep)
 	g.each((*member).aliasSteps)
 	g.each((*member).exportSteps)
+	g.each((*member).verifyStep)
+	if slices.ContainsFunc(g.members, (*member).awaitsHandshake) {
+		return resolveFirst
+	}
 	blocked := false
 	g.each(func(m *member) { blocked = m.namespaceSteps() || blocked })
 	if blocked {
@@ -47,24 +51,23 @@ func (g *group) planSteps() (otherwise string) {
 	return "None: the clusters have no Istio."
 }
 
+// installStep also creates the federation, because install rejects a name that conflicts with Istio's trust domain.
 func (m *member) installStep() {
-	if !m.in.Installed {
-		m.step(stepInstall, "Install Isthmus beside Istio. First export ISTHMUS_REGISTRY and ISTHMUS_TAG.",
-			m.isthmus(append([]string{"install"}, setFlags(m.HelmValues)...)...)).Undo = []string{m.command("isthmus", "uninstall", "--yes")}
+	if m.in.Installed {
+		return
 	}
-}
-
-// atAuthority returns a command for the authority cluster. If that is outside the plan, the user's shell names its context.
-func (m *member) atAuthority(args ...string) string {
-	if a := m.group.authority; a != nil {
-		return a.command("isthmus", args...)
+	purpose := "Install Isthmus beside Istio. First export ISTHMUS_REGISTRY and ISTHMUS_TAG."
+	commands := m.withValues(m.HelmValues, "values-"+m.name, "install")
+	if m == m.group.authority {
+		purpose += " Set FEDERATION to a DNS name for the mesh."
+		commands[1] += " --cluster " + quoted(m.name) + " --federation " + federationVariable
 	}
-	return (&planner{input: Input{Kubeconfig: m.input.Kubeconfig}}).command("isthmus", args...) + ` --context "${AUTHORITY_CONTEXT:?}"`
+	m.step(stepInstall, purpose, commands...).Undo = []string{m.command("isthmus", "uninstall", "--yes")}
 }
 
 func (m *member) joinStep() {
 	switch {
-	case m.in.TrustDomain != "":
+	case m.in.TrustDomain != "", m == m.group.authority && !m.in.Installed:
 	case m == m.group.authority:
 		m.step(stepJoin, "Create the federation. First set FEDERATION to a DNS name for it.",
 			m.command("isthmus", "cluster", "init", m.name, patience)+" --federation "+federationVariable)
@@ -75,23 +78,6 @@ func (m *member) joinStep() {
 		}
 		m.step(stepJoin, "Join the federation.", m.atAuthority(token...)+" | "+m.command("isthmus", "cluster", "join", "--token", "-")).
 			Undo = []string{m.command("isthmus", "cluster", "leave", "--yes")}
-	}
-}
-
-// offlineCertifyStep uses the root's key, because the intermediate CAs that Istio's tooling issues have a path length of 0.
-// The federation has one certificate, so one cluster gets the step.
-func (m *member) offlineCertifyStep() {
-	if !m.due[stepCertify] || m.corporateStep() || slices.ContainsFunc(m.group.Steps, func(s Step) bool { return s.ID == stepCertify }) {
-		return
-	}
-	const root = `"${ISTIO_ROOT_CERT:?}"`
-	step := m.step(stepCertify, "Have Istio's root CA certify the Isthmus root CA. "+
-		"First set ISTIO_ROOT_CERT and ISTIO_ROOT_KEY to its files, or run openssl where the key is.",
-		m.atAuthority("trust", "root", "csr")+" >isthmus-root.csr",
-		"openssl x509 -req -in isthmus-root.csr -CA "+root+` -CAkey "${ISTIO_ROOT_KEY:?}" -copy_extensions copy -days 365 -out isthmus-root.crt`,
-		m.atAuthority("trust", "root", "import", "-f", "isthmus-root.crt")+" -f "+root)
-	if a := m.group.authority; a != nil {
-		step.Context = a.input.Context
 	}
 }
 
@@ -109,23 +95,21 @@ func (m *member) exportSteps() {
 // unlinkStep deletes the Gateways last, because the next plan finds the rest by them.
 func (m *member) unlinkStep() {
 	var commands []string
-	shared := map[string]bool{"": true}
-	for _, o := range m.objects {
-		shared[releaseOf(o.fields)] = true
-	}
+	var deleted []fields
 	for _, o := range slices.Concat(m.secrets, m.eastWestServices, m.eastWest, m.crossings) {
 		switch {
 		case o.kind == "Pod" && controllerOf(o).kind != "Pod":
+			continue
 		case slices.Contains(m.crossings, o):
 			commands = append(commands, m.kubectl(o.namespace, "delete", "gateway.networking.istio.io/"+o.name, "--ignore-not-found"))
-		case shared[releaseOf(o.fields)] || !strings.HasPrefix(labelsOf(o.fields)["helm.sh/chart"], "gateway-"):
-			commands = append(commands, m.kubectl(o.namespace, "delete", "--cascade=foreground", o.ref()))
-		case slices.Contains(m.eastWest, o): // its release has the Service too
-			commands = append(commands, m.uninstallRelease(o)...)
+		default:
+			commands = append(commands, m.kubectl(o.namespace, "delete", "--cascade=foreground", o.ref(), "--ignore-not-found"))
 		}
+		deleted = append(deleted, o.fields)
 	}
 	if len(commands) > 0 {
-		m.step(stepUnlink, "Delete Istio's remote Secrets and east-west gateway, once no cluster has a pod left to move.", commands...)
+		m.step(stepUnlink, "Delete Istio's remote Secrets and east-west gateway, once no cluster has a pod left to move."+
+			inOwners("Also remove them from", deleted...), commands...)
 	}
 }
 

@@ -15,8 +15,12 @@ import (
 // RemoteSecretLabel marks the Secrets with which istiod watches other clusters.
 const RemoteSecretLabel = "istio/multiCluster"
 
+// CASecret holds a CA that the user has given to istiod.
+const CASecret = "cacerts"
+
 const (
 	remoteSecretPrefix = "istio-remote-secret-"
+	clusterAnnotation  = "networking.istio.io/cluster"
 	networkLabel       = "topology.istio.io/network"
 	defaultClusterID   = "Kubernetes"
 	passAllContexts    = "plan all clusters of the mesh together: isthmus migrate --contexts CONTEXT,CONTEXT"
@@ -27,6 +31,8 @@ type links struct {
 	secrets []*object
 	// crossings are the Gateways with AUTO_PASSTHROUGH. eastWest has the pods that they select, and the controllers of those.
 	crossings, eastWest, eastWestServices []*object
+	// strays would be among those, but are outside Istio's namespaces, where any team can create them.
+	strays []*object
 }
 
 func isPassthrough(server any) bool { return text(server, "tls.mode") == "AUTO_PASSTHROUGH" }
@@ -56,6 +62,10 @@ func (p *planner) findLinks() {
 	aside := map[string]bool{}
 	for _, o := range p.byKind[config.KindGateway] {
 		if servers := list(o.fields, "spec.servers"); slices.ContainsFunc(servers, isPassthrough) {
+			if !p.inIstios(o) {
+				p.strays = append(p.strays, o)
+				continue
+			}
 			p.crossings = append(p.crossings, o)
 			aside[o.id()] = !slices.ContainsFunc(servers, func(s any) bool { return !isPassthrough(s) })
 		}
@@ -64,6 +74,10 @@ func (p *planner) findLinks() {
 		if containers := list(podOf(o), "spec.containers"); slices.ContainsFunc(containers, func(c any) bool {
 			return text(c, "name") == "istio-proxy" && (o.kind != "Pod" || slices.Contains(list(c, "args"), any("router")))
 		}) && slices.ContainsFunc(p.crossings, func(g *object) bool { return g.selectsPod(o) }) {
+			if !p.inIstios(o) {
+				p.strays = append(p.strays, o)
+				continue
+			}
 			p.eastWest, aside[o.id()] = append(p.eastWest, o), true
 		}
 	}
@@ -82,9 +96,28 @@ func (p *planner) findLinks() {
 	})
 }
 
-// istioValue returns one of Istio's Helm values.
-func (p *planner) istioValue(path string) any {
-	return at(merged(p.first().operator, fields{"values": p.input.IstioValues}), "values."+path)
+// inIstios reports whether an object is in one of Istio's namespaces. Nothing else proves that it is Istio's.
+func (p *planner) inIstios(o *object) bool {
+	return slices.Contains(istioinstall.Namespaces(p.in.Named), o.namespace)
+}
+
+func (p *planner) blockStrays() {
+	for _, o := range p.strays {
+		if o.kind != "Pod" || controllerOf(o).kind == "Pod" {
+			p.blockAll(codeLayout, o.id(), "it serves AUTO_PASSTHROUGH to other clusters, but is outside Istio's namespaces",
+				"if it is Istio's east-west gateway, repeat --istio-namespace with istiod's namespace and this one; otherwise remove it")
+		}
+	}
+}
+
+// clusterOf returns Istio's name for the cluster of a remote Secret, or else the Secret's name. It requests the annotations only if
+// the name is none of those known, because kubectl apply copies a Secret's contents into one.
+func (p *planner) clusterOf(secret *object, known ...string) string {
+	id, notes := strings.TrimPrefix(secret.name, remoteSecretPrefix), annotationsOf(secret.fields)
+	if p.input.Annotations != nil && !slices.ContainsFunc(known, func(name string) bool { return strings.EqualFold(name, id) }) {
+		notes = p.input.Annotations(secret.namespace, secret.name)
+	}
+	return cmp.Or(notes[clusterAnnotation], id)
 }
 
 func (p *planner) istioNamespace() string {
@@ -129,9 +162,20 @@ func (p *planner) checkAlone() {
 	var signs []string
 	id := p.clusterID()
 	for _, o := range p.secrets {
-		if o.name != remoteSecretPrefix+id {
+		if !strings.EqualFold(p.clusterOf(o, id), id) {
 			signs = append(signs, "the remote "+o.id())
 		}
+	}
+	p.blockStrays()
+	registries := map[any]bool{}
+	walk(p.istioValue("global.meshNetworks"), "", func(path string, value any) bool {
+		if name, ok := value.(string); ok && strings.HasSuffix(path, ".fromRegistry") {
+			registries[name] = true
+		}
+		return false
+	})
+	if len(registries) > 1 {
+		signs = append(signs, "several clusters in the meshNetworks of "+p.first().ID())
 	}
 	if len(p.eastWest) > 0 || len(p.crossings) > 0 && !p.input.InCluster {
 		signs = append(signs, "the east-west "+p.crossings[0].id())

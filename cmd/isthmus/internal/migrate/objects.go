@@ -11,7 +11,8 @@ import (
 // Resources are what a plan reads of a cluster in addition to what a control plane watches, as PLURAL.VERSION.GROUP.
 var Resources = []string{
 	"deployments.v1.apps", "statefulsets.v1.apps", "daemonsets.v1.apps", "cronjobs.v1.batch", "limitranges.v1.", "resourcequotas.v1.",
-	"networkpolicies.v1.networking.k8s.io", "ingresses.v1.networking.k8s.io",
+	"networkpolicies.v1.networking.k8s.io", "ingresses.v1.networking.k8s.io", "ingressclasses.v1.networking.k8s.io",
+	"issuers.v1.cert-manager.io", "clusterissuers.v1.cert-manager.io",
 	"mutatingwebhookconfigurations.v1.admissionregistration.k8s.io", "validatingwebhookconfigurations.v1.admissionregistration.k8s.io",
 	"podmonitors.v1.monitoring.coreos.com", "servicemonitors.v1.monitoring.coreos.com",
 	"servers.v1beta1.policy.linkerd.io", "authorizationpolicies.v1alpha1.policy.linkerd.io",
@@ -46,7 +47,7 @@ func (o *object) ref() string { return strings.ToLower(o.kind) + "/" + o.name }
 func (p *planner) index() {
 	for _, f := range p.input.Objects {
 		o := objectOf(f)
-		if o.kind == config.KindNamespace || o.kind == "GatewayClass" {
+		if slices.Contains([]string{config.KindNamespace, "GatewayClass", "IngressClass", "ClusterIssuer"}, o.kind) {
 			o.namespace = ""
 		} else if o.namespace == "" {
 			o.namespace = p.input.DefaultNamespace

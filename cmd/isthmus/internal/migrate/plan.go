@@ -12,6 +12,7 @@ import (
 	"isthmus.dev/isthmus/cmd/isthmus/internal/client"
 	"isthmus.dev/isthmus/cmd/isthmus/internal/injectors"
 	"isthmus.dev/isthmus/internal/crosscert"
+	"isthmus.dev/isthmus/internal/health"
 	"isthmus.dev/isthmus/internal/istioinstall"
 	"isthmus.dev/isthmus/internal/istiotrust"
 	"isthmus.dev/isthmus/internal/output"
@@ -23,8 +24,6 @@ import (
 // Input is a cluster or a set of files.
 type Input struct {
 	Istio istioinstall.Configuration
-	// IstioValues are the Helm values of Istio's injector, if they are known.
-	IstioValues map[string]any
 	// Objects are of every kind, as decoded JSON. In files, one without a namespace is in DefaultNamespace.
 	Objects          []map[string]any
 	DefaultNamespace string
@@ -39,10 +38,13 @@ type Input struct {
 	Injectors           injectors.State
 	// Trust is nil if no control plane responded.
 	Trust *admin.TrustStatusResponse
+	// Handshake is the control plane's check of a pod of Istio's; nil if it made none.
+	Handshake *health.Check
 	// Granted are the namespaces from which the federation lets the cluster export.
 	Granted []string
-	// SecretsErr says why Objects may lack Istio's remote Secrets.
-	SecretsErr error
+	// SecretsErr says why Objects may lack Istio's Secrets, of which it has only the names. Annotations reads those of one; it may be nil.
+	SecretsErr  error
+	Annotations func(namespace, secret string) map[string]string
 	// Denied names the resources that could not be listed, and Unchecked describes what else is unknown.
 	Denied, Unchecked []string
 	ClusterDomain     mesh.ClusterDomain
@@ -75,6 +77,8 @@ type Namespace struct {
 	relabel  bool // the Namespace selects Istio's injector
 	// ambient and unlabelled name the pods with those roles.
 	ambient, unlabelled []string
+	// notServing names the gateways that have our proxy, and do not serve all their listeners.
+	notServing []string
 }
 
 // Plan is the result of isthmus migrate, as -o json prints it.
@@ -92,6 +96,8 @@ type Plan struct {
 	DifferenceIDs []string `json:"differenceIDs"`
 	// Skipped names the workloads that stay without a sidecar when their namespace moves.
 	Skipped []string `json:"skipped,omitempty"`
+	// HarmlessValues are Istio's Helm values and meshConfig fields that need no counterpart, whether or not they are changed.
+	HarmlessValues []string `json:"harmlessValues,omitempty"`
 	// Unchecked describes what the states of the namespaces do not cover.
 	Unchecked      []string `json:"unchecked"`
 	IstioRemovable bool     `json:"istioRemovable"`
@@ -134,9 +140,9 @@ type planner struct {
 	// blocksSidecars and blocksGateways name a blocked object that such proxies use in every namespace.
 	blocksSidecars, blocksGateways string
 
-	// due has the IDs of the steps that are needed, and awaited counts the Blockers that those resolve.
+	// due has the IDs of the steps that are needed, and awaited has the Blockers that those resolve.
 	due          map[string]bool
-	awaited      int
+	awaited      []mesh.Finding
 	withoutAlias []*revision
 }
 
@@ -164,6 +170,7 @@ func newPlanner(in Input) *planner {
 	compiled, _ := compile(p.spec)
 	p.rootNamespaces = append(compiled.Roots(), mesh.SystemNamespace)
 	p.index()
+	p.readValues()
 	p.findLinks()
 	p.countPods()
 	p.hasIstio = !in.InCluster || p.istioPods+p.roles[istioinstall.Istiod]+len(in.Istio.MeshConfigs)+len(p.eastWest) > 0
@@ -178,17 +185,21 @@ func (p *planner) check() {
 	p.groupPods()
 	p.moveWorkloads()
 	p.checkGateways()
+	p.checkHandOver()
 	p.analyze()
 	p.checkOtherProjects()
 	p.checkNetworkPolicies()
 	p.checkUndeclaredPorts()
 	p.checkInjectors()
 	if p.hasIstio {
+		p.checkIngresses()
 		p.compareWithIstio()
+		p.accountForValues()
 		p.noteUnchecked()
 	}
 	p.assignFindings()
 	p.checkTrust()
+	p.checkHandshake()
 }
 
 // conclude completes the plan, apart from its steps.
@@ -266,12 +277,14 @@ func (p *planner) countPods() {
 	}
 }
 
+var optionalGroups = []string{"monitoring.coreos.com", "policy.linkerd.io", "cert-manager.io"}
+
 // checkConfiguration sorts the findings about the meshConfig. What could not be read blocks every namespace.
 func (p *planner) checkConfiguration() {
 	problems := slices.Clone(p.Problems)
 	for _, resource := range p.input.Denied {
 		// An API server also denies what it does not serve, and no traffic of Istio's pods depends on these.
-		if strings.HasSuffix(resource, ".coreos.com") || strings.HasSuffix(resource, ".linkerd.io") {
+		if _, group, _ := strings.Cut(resource, "."); slices.Contains(optionalGroups, group) {
 			p.Unchecked = append(p.Unchecked, resource+": no permission to list them")
 			continue
 		}
@@ -322,6 +335,9 @@ func (p *planner) checkTrust() {
 	if p.input.InCluster && (p.meshPods == 0 || !p.hasIstio) {
 		return
 	}
+	if conflict := p.NameConflict(); conflict != nil {
+		p.Blockers = append(p.Blockers, *conflict)
+	}
 	own := strings.Join(p.trustDomains(), ", ")
 	for _, r := range p.revisions {
 		if subset(p.trustDomains(), texts(list(r.written, aliasesKey))) {
@@ -361,6 +377,33 @@ func (p *planner) checkTrust() {
 	}
 }
 
+// checkHandshake has the moves wait until the control plane has verified the chain of one of Istio's pods.
+func (p *planner) checkHandshake() {
+	sidecars, moved := false, false
+	for namespace, all := range p.workloads {
+		for _, w := range all {
+			sidecars = sidecars || w.istio > 0 && !w.gateway
+			moved = moved || w.ours > 0 && namespace != mesh.SystemNamespace
+		}
+	}
+	check := cmp.Or(p.input.Handshake, &health.Check{
+		Message: "the control plane has made no handshake with a pod of Istio's",
+		Hint:    "apply the MeshSettings, upgrade the control plane to this release, and keep a pod with Istio's sidecar running",
+	})
+	switch {
+	case !p.input.InCluster || check.Status == health.OK:
+	case !sidecars || moved && check.Status != health.Fail: // a NetworkPolicy may close the namespaces that are left
+		if p.istioPods > 0 {
+			p.Unchecked = append(p.Unchecked, "whether our sidecars accept the certificates of Istio's remaining pods")
+		}
+	case p.input.Trust == nil:
+		p.due[stepVerify] = true
+		p.Unchecked = append(p.Unchecked, "whether our sidecars accept the certificates of Istio's pods")
+	default:
+		p.await(stepVerify, mesh.Finding{Code: codeTrust, Level: mesh.LevelError, Message: check.Message, Fix: check.Hint})
+	}
+}
+
 // checkCertificate finds out whether Istio's proxies accept our root CA.
 func (p *planner) checkCertificate() {
 	if chain := p.istioChain(); len(chain) > 0 && chain[0].GetNotAfterUnix() > p.input.Now.Unix() {
@@ -376,7 +419,7 @@ func (p *planner) checkCertificate() {
 	change := "have Istio's CA certify the Isthmus root CA"
 	if len(p.activeRoot().GetChain()) > 0 && p.istioChain() == nil {
 		change = "add the Isthmus root CA to caCertificates in Istio's meshConfig"
-	} else if p.group == nil {
+	} else if !p.signsOffline() {
 		change += ": isthmus trust root certify"
 	}
 	p.IstioChanges, p.due[stepCertify] = append(p.IstioChanges, change), true
@@ -438,7 +481,7 @@ func (p *planner) decideStates() {
 		switch {
 		case len(n.Blockers) > 0, n.BlockedBy != "":
 			n.State = Blocked
-		case n.IstioPods == 0 && n.IsthmusPods > 0 && !n.relabel:
+		case n.IstioPods == 0 && n.IsthmusPods > 0 && !n.relabel && len(n.notServing) == 0:
 			n.State = Moved
 		case len(p.Blockers) > 0:
 			n.State = Blocked

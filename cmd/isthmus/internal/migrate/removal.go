@@ -49,15 +49,15 @@ func (p *planner) replaceIstiod(unhindered bool) {
 		p.takeOverStep()
 	}
 	p.IstioRemovable = p.hasIstio && unhindered && len(p.Steps) == 0
-	if commands := p.removalCommands(); p.hasIstio || p.due[stepRemove] {
+	if commands, owners := p.removalCommands(); p.hasIstio || p.due[stepRemove] {
 		purpose := "Remove istiod and its webhooks, once this is the first step."
 		if p.IstioRemovable {
 			purpose = "Istio can be removed."
 		}
-		if len(commands) == 0 {
+		if len(commands) == 0 && owners == "" {
 			purpose += " Use the tool that installed it."
 		}
-		p.step(stepRemove, purpose+" Keep its CRDs, its gateways' Deployments and Services, and the root namespace.", commands...)
+		p.step(stepRemove, purpose+owners+" Keep its CRDs, its gateways' Deployments and Services, and the root namespace.", commands...)
 	}
 	if !overlaps {
 		p.takeOverStep()
@@ -84,73 +84,59 @@ func (p *planner) takeOverStep() {
 	if !p.hasIstio {
 		p.HelmValues = merged(p.HelmValues, values)
 	}
-	switch release := releaseOf(p.find("Deployment", mesh.SystemNamespace, "isthmus-controlplane")); {
+	var flags []string
+	for _, path := range leaves(values, "") {
+		flags = append(flags, "--set", path+"=true")
+	}
+	switch by := ownerOf(p.find("Deployment", mesh.SystemNamespace, "isthmus-controlplane")); {
 	case len(values) == 0, !p.hasIstio && !p.TrustsIstio() && !p.due[stepTakeOver]:
-	case release != "":
-		p.step(stepTakeOver, purpose+" Upgrade the Helm release "+release+" with "+strings.Join(setFlags(values), " ")+".")
+	case by.name != "":
+		p.step(stepTakeOver, purpose+" In "+by.name+", set the Helm values "+strings.Join(leaves(values, ""), " and ")+" to true.")
 	default:
-		p.step(stepTakeOver, purpose, p.isthmus(append([]string{"upgrade"}, setFlags(values)...)...))
+		p.step(stepTakeOver, purpose, p.isthmus(append([]string{"upgrade"}, flags...)...))
 	}
 }
 
-// releaseOf returns NAMESPACE/NAME of the Helm release that owns an object, or "".
-func releaseOf(f fields) string {
-	notes := stringsAt(f, "metadata.annotations")
-	return strings.Trim(notes["meta.helm.sh/release-namespace"]+"/"+notes["meta.helm.sh/release-name"], "/")
-}
-
-// uninstallRelease uninstalls the release of a controller, and waits for its pods. Helm's --wait can fail while those terminate.
-func (p *planner) uninstallRelease(o *object) []string {
-	namespace, name, _ := strings.Cut(releaseOf(o.fields), "/")
-	return []string{
-		p.command("helm", "uninstall", "-n", namespace, name, "--cascade", "foreground", "--ignore-not-found"),
-		p.kubectl(o.namespace, "wait", patience, "--for=delete", o.ref()),
-	}
-}
-
-// removalCommands delete istiod, its meshConfigs and its webhooks. They uninstall a Helm release only if it is istiod's alone.
-// istioctl uninstall would delete the moved gateways, and the chart base has the CRDs.
-func (p *planner) removalCommands() (commands []string) {
+// removalCommands delete istiod, its meshConfigs and its webhooks by name. owners says what must change in the tools that manage them.
+// helm uninstall would also delete the policies of a chart that wraps Istio's, and istioctl uninstall the moved gateways.
+func (p *planner) removalCommands() (commands []string, owners string) {
 	own := istioinstall.Namespaces(p.in.Named)
-	var parts []*object
-	uninstall, shared := map[string]bool{}, map[string]bool{}
-	for _, o := range p.objects {
-		istiod := o.kind == "Deployment" && labelsOf(o.fields)["app"] == "istiod" && slices.Contains(own, o.namespace)
-		if istiod && (o.namespace == aksNamespace || at(o.fields, "metadata.ownerReferences") != nil) {
-			return nil // an operator would restore it
-		}
-		if istiod || slices.ContainsFunc(list(o.fields, "webhooks"), func(hook any) bool {
-			return strings.HasSuffix(text(hook, "name"), ".istio.io") && slices.Contains(own, text(hook, "clientConfig.service.namespace"))
-		}) {
-			parts = append(parts, o)
-		}
-		if release := releaseOf(o.fields); release != "" {
-			uninstall[release] = uninstall[release] || istiod
-			shared[release] = shared[release] || !strings.HasPrefix(labelsOf(o.fields)["helm.sh/chart"], "istiod-")
+	var istiods []fields
+	refs := map[string][]string{}
+	for _, o := range p.byKind["Deployment"] {
+		if labelsOf(o.fields)["app"] == "istiod" && p.inIstios(o) {
+			istiods, refs[o.namespace] = append(istiods, o.fields), append(refs[o.namespace], o.ref())
 		}
 	}
-	refs, byHelm := map[string][]string{}, map[string]bool{}
-	for _, o := range parts {
-		release := releaseOf(o.fields)
-		if !uninstall[release] || shared[release] {
-			refs[o.namespace] = append(refs[o.namespace], o.ref())
-		} else if o.kind == "Deployment" {
-			commands = append(commands, p.uninstallRelease(o)...)
-			byHelm[o.namespace+"/istio"+strings.TrimPrefix(o.name, "istiod")] = true
+	if slices.ContainsFunc(istiods, func(f fields) bool { return ownerOf(f).restores() }) {
+		return nil, inOwners("Remove it in", istiods...)
+	}
+	managed := istiods
+	// The webhooks go first, because they reject changes once istiod is gone.
+	for _, o := range slices.Concat(p.byKind["MutatingWebhookConfiguration"], p.byKind["ValidatingWebhookConfiguration"]) {
+		switch by := ownerOf(o.fields); {
+		case !slices.ContainsFunc(list(o.fields, "webhooks"), func(hook any) bool {
+			return strings.HasSuffix(text(hook, "name"), ".istio.io") && slices.Contains(own, text(hook, "clientConfig.service.namespace"))
+		}):
+		case o.name == "istiod-default-validator" && by.release != "" &&
+			!slices.ContainsFunc(istiods, func(f fields) bool { return ownerOf(f).name == by.name }):
+			// The release of the chart base stays for its CRDs, and its next upgrade would restore the webhook.
+			commands = append(commands, p.helmUpgrade(by, "ISTIO_BASE_CHART", "--set", "defaultRevision="))
+			owners = " First set ISTIO_BASE_CHART to the chart of " + by.name + "."
+		default:
+			managed, refs[""] = append(managed, o.fields), append(refs[""], o.ref())
 		}
+	}
+	if webhooks := refs[""]; webhooks != nil {
+		commands = append(commands, p.command("kubectl", append([]string{"delete"}, webhooks...)...))
 	}
 	for _, s := range p.in.MeshConfigs {
-		if !byHelm[s.Namespace+"/"+s.Name] {
-			refs[s.Namespace] = append(refs[s.Namespace], "configmap/"+s.Name)
-		}
+		refs[s.Namespace] = append(refs[s.Namespace], "configmap/"+s.Name)
 	}
 	for _, namespace := range own {
 		if names := refs[namespace]; names != nil {
 			commands = append(commands, p.kubectl(namespace, append([]string{"delete", "--cascade=foreground"}, names...)...))
 		}
 	}
-	if webhooks := refs[""]; webhooks != nil { // first, because they reject changes once istiod is gone
-		commands = slices.Insert(commands, 0, p.command("kubectl", append([]string{"delete"}, webhooks...)...))
-	}
-	return commands
+	return commands, owners + inOwners("So that no upgrade restores them, also remove them from", managed...)
 }

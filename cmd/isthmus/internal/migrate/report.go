@@ -45,6 +45,8 @@ func (p *planner) settingsFindings() []mesh.Finding {
 	for _, f := range p.Blockers {
 		if f.Fix == applySettings || slices.Contains(p.Gaps, f) {
 			f.Level, f.Fix = mesh.LevelInfo, "the printed MeshSettings corrects this"
+		} else if slices.Contains(p.awaited, f) {
+			f.Level, f.Fix = mesh.LevelInfo, "a later step of isthmus migrate corrects this"
 		}
 		out = append(out, f)
 	}

@@ -2,7 +2,6 @@ package migrate
 
 import (
 	"cmp"
-	"fmt"
 	"regexp"
 	"slices"
 	"strings"
@@ -37,6 +36,7 @@ const (
 	stepSettings  = "settings"
 	stepCertify   = "certify"
 	stepAlias     = "alias"
+	stepVerify    = "verify"
 	stepExport    = "export"
 	stepMove      = "move"
 	stepReplace   = "replace"
@@ -73,12 +73,14 @@ func (p *planner) command(program string, args ...string) string {
 	if p.input.Context != "" {
 		words = append(words, contextFlag, p.input.Context)
 	}
-	return strings.Join(output.Map(append(words, args...), func(word string) string {
-		if shellSafe.MatchString(word) {
-			return word
-		}
-		return "'" + strings.ReplaceAll(word, "'", `'\''`) + "'"
-	}), " ")
+	return strings.Join(output.Map(append(words, args...), quoted), " ")
+}
+
+func quoted(word string) string {
+	if shellSafe.MatchString(word) {
+		return word
+	}
+	return "'" + strings.ReplaceAll(word, "'", `'\''`) + "'"
 }
 
 func (p *planner) kubectl(namespace string, args ...string) string {
@@ -101,17 +103,6 @@ func (p *planner) applyCommand() string {
 	return p.isthmus(args...) + " | " + p.command("kubectl", "apply", "-f", "-")
 }
 
-func setFlags(values fields) (args []string) {
-	for _, path := range leaves(values, "") {
-		value := fmt.Sprint(at(values, path))
-		if strings.Contains(value, ",") {
-			value = "{" + value + "}"
-		}
-		args = append(args, "--set", path+"="+value)
-	}
-	return args
-}
-
 // step appends a step. The result is valid until the next call.
 func (p *planner) step(id, purpose string, commands ...string) *Step {
 	p.Steps = append(p.Steps, Step{ID: id, Context: p.input.Context, Purpose: purpose, Commands: output.OrEmpty(commands)})
@@ -120,19 +111,22 @@ func (p *planner) step(id, purpose string, commands ...string) *Step {
 
 // await adds a blocker of all namespaces that a step resolves.
 func (p *planner) await(step string, blockers ...mesh.Finding) {
-	p.Blockers, p.awaited = append(p.Blockers, blockers...), p.awaited+len(blockers)
+	p.Blockers, p.awaited = append(p.Blockers, blockers...), append(p.awaited, blockers...)
 	p.due[step] = p.due[step] || len(blockers) > 0
 }
 
 // planSteps lists the remaining steps, as far as no blocker stands before them. It returns what to do if there is none.
 func (p *planner) planSteps() (otherwise string) {
 	switch {
-	case len(p.Blockers) > p.awaited:
+	case len(p.Blockers) > len(p.awaited):
 		return resolveFirst
 	case !p.input.InCluster:
 		return "Resolve any blockers, then run isthmus migrate on the cluster, without files."
 	}
 	p.prepareSteps()
+	if p.awaitsHandshake() {
+		return resolveFirst
+	}
 	blocked := p.namespaceSteps()
 	if !blocked || !p.hasIstio {
 		p.removalSteps()
@@ -157,21 +151,71 @@ func (p *planner) namespaceSteps() (blocked bool) {
 
 func (p *planner) prepareSteps() {
 	if p.hasIstio && !p.in.Installed {
+		commands := p.withValues(p.HelmValues, "", "install")
+		commands[1] += " --cluster " + clusterVariable + " --federation " + federationVariable
 		p.step(stepInstall, "Install Isthmus beside Istio. First set CLUSTER to a name for this cluster and FEDERATION to a DNS name "+
-			"for the mesh, and export ISTHMUS_REGISTRY and ISTHMUS_TAG.",
-			p.isthmus(append([]string{"install"}, setFlags(p.HelmValues)...)...)+" --cluster "+clusterVariable+" --federation "+federationVariable,
-		).Undo = []string{p.command("isthmus", "uninstall", "--yes")}
+			"for the mesh, and export ISTHMUS_REGISTRY and ISTHMUS_TAG.", commands...).Undo = []string{p.command("isthmus", "uninstall", "--yes")}
 	}
 	p.settingsStep()
-	if p.due[stepCertify] && !p.corporateStep() {
-		p.step(stepCertify, "Have Istio's CA certify the Isthmus root CA.", p.isthmus("trust", "root", "certify"))
-	}
+	p.certifyStep()
 	p.aliasSteps()
+	p.verifyStep()
 }
 
 func (p *planner) settingsStep() {
 	if p.hasIstio && !p.in.Installed || p.due[stepSettings] {
-		p.step(stepSettings, "Apply the MeshSettings, with which Isthmus trusts Istio's workloads.", p.applyCommand())
+		purpose := "Apply the MeshSettings, with which Isthmus trusts Istio's workloads."
+		if slices.Contains(p.Differences, luaWarning) {
+			purpose += " " + luaWarning
+		}
+		p.step(stepSettings, purpose, p.applyCommand())
+	}
+}
+
+func (p *planner) verifyStep() {
+	if p.due[stepVerify] {
+		p.step(stepVerify, "Have the check "+istiotrust.HandshakeCheck+" verify the certificate chain of one of Istio's pods.",
+			p.isthmus("check", "--no-canary"))
+	}
+}
+
+// awaitsHandshake reports whether the plan ends before the moves. Without a control plane, it previews them after the step verify.
+func (p *planner) awaitsHandshake() bool { return p.due[stepVerify] && p.input.Trust != nil }
+
+// signsOffline reports whether Istio's CA is an intermediate one, which usually cannot sign a CA, or has its key elsewhere.
+func (p *planner) signsOffline() bool {
+	return p.group != nil || p.find("Secret", p.istioNamespace(), CASecret) != nil || !isDefault("", p.istioValue("global.caAddress"))
+}
+
+// atAuthority returns a command for the authority cluster. If that is outside the plan, the user's shell names its context.
+func (p *planner) atAuthority(args ...string) string {
+	switch {
+	case p.group == nil:
+		return p.command("isthmus", args...)
+	case p.group.authority != nil:
+		return p.group.authority.command("isthmus", args...)
+	}
+	return (&planner{input: Input{Kubeconfig: p.input.Kubeconfig}}).command("isthmus", args...) + ` --context "${AUTHORITY_CONTEXT:?}"`
+}
+
+// certifyStep is left to one cluster of a group, because the federation has one certificate.
+func (p *planner) certifyStep() {
+	if !p.due[stepCertify] || p.corporateStep() ||
+		p.group != nil && slices.ContainsFunc(p.group.Steps, func(s Step) bool { return s.ID == stepCertify }) {
+		return
+	}
+	if !p.signsOffline() {
+		p.step(stepCertify, "Have Istio's CA certify the Isthmus root CA.", p.isthmus("trust", "root", "certify"))
+		return
+	}
+	const root = `"${ISTIO_ROOT_CERT:?}"`
+	step := p.step(stepCertify, "Have Istio's root CA certify the Isthmus root CA. "+
+		"First set ISTIO_ROOT_CERT and ISTIO_ROOT_KEY to its files, or run openssl where the key is.",
+		p.atAuthority("trust", "root", "csr")+" >isthmus-root.csr",
+		"openssl x509 -req -in isthmus-root.csr -CA "+root+` -CAkey "${ISTIO_ROOT_KEY:?}" -copy_extensions copy -days 365 -out isthmus-root.crt`,
+		p.atAuthority("trust", "root", "import", "-f", "isthmus-root.crt")+" -f "+root)
+	if p.group != nil && p.group.authority != nil {
+		step.Context = p.group.authority.input.Context
 	}
 }
 
@@ -192,22 +236,34 @@ func (p *planner) aliasSteps() {
 	}
 }
 
-// aliasStep edits the ConfigMap itself, because the chart and the values that installed Istio are unknown.
+// aliasStep patches the ConfigMap only if nothing would revert that.
 func (p *planner) aliasStep(r *revision) {
 	own := strings.Join(p.trustDomains(), ", ")
 	purpose := "Add " + own + " to " + aliasesKey + " in Istio's meshConfig. Istio's sidecars then close their open TCP connections."
-	if r.Namespace == aksNamespace {
+	changed := merged(r.written, fields{aliasesKey: items(p.trustDomains())})
+	// The shell supplies the names that the user has yet to choose. Those in a name that exists are in lower case.
+	named := strings.NewReplacer("CLUSTER.FEDERATION", "'"+clusterVariable+"."+federationVariable+"'",
+		`.FEDERATION\n`, ".'"+federationVariable+`'\n`, `.FEDERATION"`, ".'"+federationVariable+`'"`)
+	switch by := ownerOf(p.find("ConfigMap", r.Namespace, r.Name)); {
+	case r.Namespace == aksNamespace:
 		p.step(stepAlias, purpose+" On AKS, edit the revision's shared ConfigMap.")
-		return
+	case by.restores():
+		p.step(stepAlias, purpose+" Make the change in "+by.name+", which manages "+r.ID()+".")
+	case by.release != "":
+		upgrade := func(meshConfig fields) string {
+			aliases := encoded(texts(list(meshConfig, aliasesKey)))
+			return p.helmUpgrade(by, "ISTIOD_CHART", "--set-json", "meshConfig."+aliasesKey+"="+string(aliases))
+		}
+		p.step(stepAlias, purpose+" First set ISTIOD_CHART to the chart of "+by.name+". If that wraps Istio's, prefix the value's name.",
+			named.Replace(upgrade(changed))).Undo = []string{upgrade(r.written)}
+	default:
+		patch := func(meshConfig string) string {
+			return p.kubectl(r.Namespace, "patch", "configmap", r.Name, "-p", string(encoded(with(nil, "data.mesh", meshConfig))))
+		}
+		written, _ := yaml.Marshal(changed) // decoded JSON always encodes
+		p.step(stepAlias, purpose+" Also add it to the values that install Istio.",
+			named.Replace(patch(string(written)))).Undo = []string{patch(r.Text)}
 	}
-	patch := func(meshConfig string) string {
-		return p.kubectl(r.Namespace, "patch", "configmap", r.Name, "-p", string(encoded(with(nil, "data.mesh", meshConfig))))
-	}
-	changed, _ := yaml.Marshal(merged(r.written, fields{aliasesKey: items(p.trustDomains())})) // decoded JSON always encodes
-	unnamed := strings.NewReplacer("CLUSTER.FEDERATION", "'"+clusterVariable+"."+federationVariable+"'",
-		`.FEDERATION\n`, ".'"+federationVariable+`'\n`)
-	p.step(stepAlias, purpose+" Also add it to the values that install Istio.",
-		unnamed.Replace(patch(string(changed)))).Undo = []string{patch(r.Text)}
 }
 
 // inOrder puts a namespace that has started first, and those with gateways last.
@@ -222,7 +278,11 @@ func (p *planner) inOrder() []*Namespace {
 }
 
 // script is the commands of a step, and those that revert it.
-type script struct{ do, undo []string }
+type script struct {
+	do, undo []string
+	// labelled are the objects whose labels, or whose template's, the commands change.
+	labelled []fields
+}
 
 func (s *script) add(do, undo string) { s.do, s.undo = append(s.do, do), append(s.undo, undo) }
 
@@ -240,6 +300,7 @@ const ourRevision = revisionLabel + "=" + istiotrust.Revision
 func (p *planner) moveSteps(n *Namespace) {
 	var s script
 	if have := labelsOf(p.find(config.KindNamespace, "", n.Name)); n.relabel {
+		s.labelled = append(s.labelled, p.find(config.KindNamespace, "", n.Name))
 		s.add(p.command("kubectl", "label", "namespace", n.Name, injectionLabel+"-", ourRevision, "--overwrite"),
 			p.command("kubectl", "label", "namespace", n.Name, restoring(have, injectionLabel), restoring(have, revisionLabel), "--overwrite"))
 	}
@@ -251,6 +312,7 @@ func (p *planner) moveSteps(n *Namespace) {
 			if value, set := w.labels[w.relabel.key]; set {
 				before = value
 			}
+			s.labelled = append(s.labelled, w.fields)
 			s.add(p.patchLabel(w, w.relabel.value), p.patchLabel(w, before))
 		}
 		switch {
@@ -279,11 +341,16 @@ func (p *planner) moveSteps(n *Namespace) {
 		if n.IstioPods > 0 {
 			what = output.Count(n.IstioPods, "pod")
 		}
-		step := p.step(stepMove, "Move "+what+" in "+n.Name+". Change the labels in your manifests too.", s.do...)
+		sources := cmp.Or(inOwners("First change the labels in", s.labelled...), " Change the labels in your manifests too.")
+		step := p.step(stepMove, "Move "+what+" in "+n.Name+"."+sources, s.do...)
 		step.Namespace, step.Undo = n.Name, s.undo
 	}
 	if len(manual) > 0 {
 		p.step(stepReplace, "Recreate the pods in "+n.Name+" that no rollout replaces: "+several.Of(manual, 10)+".").Namespace = n.Name
+	}
+	if len(n.notServing) > 0 {
+		p.step(stepWait, "Wait until these gateways serve their listeners; isthmus analyze names those that they cannot: "+
+			several.Of(slices.Compact(slices.Sorted(slices.Values(n.notServing))), 5)+".").Namespace = n.Name
 	}
 }
 
@@ -305,6 +372,7 @@ func (p *planner) moveGateway(s *script, n *Namespace, w *workload) {
 		inherited = labelsOf(p.find(config.KindNamespace, "", n.Name))[revisionLabel]
 	}
 	if ref := "gateway.gateway.networking.k8s.io/" + w.provisionedFor(); cmp.Or(have[revisionLabel], inherited) != istiotrust.Revision {
+		s.labelled = append(s.labelled, p.find(config.KindAPIGateway, n.Name, w.provisionedFor()))
 		s.add(p.kubectl(n.Name, "label", ref, ourRevision, "--overwrite"),
 			p.kubectl(n.Name, "label", ref, restoring(have, revisionLabel), "--overwrite"))
 	}

@@ -138,8 +138,13 @@ func (p *planner) checkGateways() {
 			unknown = append(unknown, o.namespace+"/"+o.name)
 		}
 		for _, w := range gateways {
-			if (w.ours == 0 || w.istio > 0) && (w.provisionedFor() != "" || !listen.Reaches(w.namespace)) {
+			serves := w.provisionedFor() == "" && listen.Reaches(w.namespace)
+			unready := func(pod *object) bool { return hasCondition(pod.fields["status"], "Ready", "False") }
+			switch moved := w.ours > 0 && w.istio == 0; {
+			case !moved && !serves:
 				lost[w], p.unserved[o.id()] = append(lost[w], o.id()), true
+			case moved && (!serves || !slices.ContainsFunc(w.pods, func(pod *object) bool { return !unready(pod) })):
+				p.notServing(w.object)
 			}
 		}
 		p.checkMeshServers(o, gateways)

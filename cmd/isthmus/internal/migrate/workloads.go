@@ -60,7 +60,8 @@ func (w *workload) provisionedFor() string {
 func controllerOf(pod *object) *object {
 	out := &object{kind: pod.kind, namespace: pod.namespace, name: pod.name}
 	for _, owner := range list(pod.fields, "metadata.ownerReferences") {
-		if at(owner, "controller") == true {
+		// The API server accepts any text as an owner's kind and name.
+		if at(owner, "controller") == true && kindName.MatchString(text(owner, "kind")) && objectName.MatchString(text(owner, "name")) {
 			out.kind, out.name = text(owner, "kind"), text(owner, "name")
 		}
 	}

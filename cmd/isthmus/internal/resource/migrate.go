@@ -5,12 +5,9 @@ import (
 	"context"
 	"encoding/json"
 	"slices"
-	"strconv"
-	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
-	"sigs.k8s.io/yaml"
 
 	"isthmus.dev/isthmus/api/admin"
 	"isthmus.dev/isthmus/cmd/isthmus/internal/client"
@@ -19,11 +16,11 @@ import (
 	"isthmus.dev/isthmus/config"
 	"isthmus.dev/isthmus/internal/cli"
 	"isthmus.dev/isthmus/internal/exit"
+	"isthmus.dev/isthmus/internal/health"
 	"isthmus.dev/isthmus/internal/hint"
 	"isthmus.dev/isthmus/internal/istioinstall"
 	"isthmus.dev/isthmus/internal/istiotrust"
 	"isthmus.dev/isthmus/internal/output"
-	"isthmus.dev/isthmus/internal/several"
 	"isthmus.dev/isthmus/mesh"
 	"isthmus.dev/isthmus/rule"
 )
@@ -39,9 +36,9 @@ func newMigrate(g *cli.Globals, offline Config) *cobra.Command {
 IstioOperator and Istio's ConfigMaps. Isthmus need not be installed.
 
 It analyzes the cluster as it will be after the move. Each namespace is ready, moving, moved or blocked,
-and the plan says what it could not check. It prints the Helm values and MeshSettings that match Istio's
-configuration, and the commands of each remaining step, up to Istio's removal. Run it again after each
-step. The exit code is 79 if anything is blocked.
+and the plan says what it could not check. It prints the commands of the next step; run it again after
+each, up to Istio's removal. -o json also has the later steps, the Helm values and the MeshSettings.
+The exit code is 79 if anything is blocked.
 
 If Istio spans clusters, pass all their contexts with --contexts. The plan then also joins the clusters
 and exports the Services that they share. The first context becomes the authority of a new federation.
@@ -136,6 +133,15 @@ func clusterToMigrate(ctx context.Context, g *cli.Globals, offline Config, domai
 		if i := slices.IndexFunc(members.GetClusters(), (*admin.Cluster).GetSelf); i >= 0 {
 			in.Granted = members.GetClusters()[i].GetNamespaces()
 		}
+		checks, err := cp.Mesh.Check(ctx, &admin.CheckRequest{})
+		if err != nil {
+			return err
+		}
+		for _, c := range report.ChecksOf(checks.GetChecks()) {
+			if c.ID == istiotrust.HandshakeCheck {
+				in.Handshake = &health.Check{Status: c.Status, Message: c.Message, Hint: c.Hint}
+			}
+		}
 		in.Trust, err = cp.Trust.TrustStatus(ctx, &admin.TrustStatusRequest{})
 		return err
 	})
@@ -196,7 +202,7 @@ func printPlan(p *output.Printer, plan migrate.Plan) error {
 	names := output.Map(plan.Namespaces, func(n *migrate.Namespace) string { return "namespace/" + n.Name })
 	err := p.Print(output.View{Doc: plan, Names: names, Text: func(p *output.Printer) {
 		printPlanText(p, plan)
-		printSteps(p, plan.Next, plan.Steps)
+		printSteps(p, plan.Next, plan.Steps, false)
 	}})
 	if n := plan.BlockerCount(); err == nil && n > 0 {
 		return report.Refusal(output.Count(n, "blocker") + " found")
@@ -205,7 +211,7 @@ func printPlan(p *output.Printer, plan migrate.Plan) error {
 }
 
 func printSettings(p *output.Printer, plan migrate.Plan) error {
-	report.PrintFindings(p, p.Progressf, docOfFound(plan.SettingsFindings))
+	report.PrintFindings(p, p.Progressf, onOneLine(plan.SettingsFindings))
 	if n := len(plan.Unreliable); n > 0 {
 		return report.Refusal("cannot derive MeshSettings: " + output.Count(n, "error") + " found")
 	}
@@ -216,72 +222,4 @@ func printSettings(p *output.Printer, plan migrate.Plan) error {
 		p.Progressf("after you apply this, run isthmus migrate again to see what still blocks the move")
 	}
 	return p.Print(output.View{Doc: plan.MeshSettings})
-}
-
-func printPlanText(p *output.Printer, plan migrate.Plan) {
-	line := func(format string, args ...any) { p.Printf("  "+format+"\n", args...) }
-	printYAML := func(title string, value any) {
-		p.Printf("%s:\n", title)
-		encoded, _ := yaml.Marshal(value) // decoded JSON always encodes
-		for text := range strings.Lines(string(encoded)) {
-			line("%s", strings.TrimSuffix(text, "\n"))
-		}
-		p.Printf("\n")
-	}
-	printList := func(title string, items []string) {
-		if len(items) > 0 {
-			p.Printf("%s:\n  - %s\n\n", title, strings.Join(output.Map(items, output.Clean), "\n  - "))
-		}
-	}
-	printFindings := func(title string, findings []mesh.Finding) {
-		if len(findings) > 0 {
-			p.Printf("%s:\n", output.Clean(title))
-			report.PrintFindings(p, line, docOfFound(findings))
-			p.Printf("\n")
-		}
-	}
-	printYAML("Helm values", plan.HelmValues)
-	printYAML("MeshSettings (-o yaml prints only this)", plan.MeshSettings)
-	printList("Root certificates in trustIstio", output.Map(plan.IstioRoots, migrate.Root.String))
-	printList("Changes in Istio", plan.IstioChanges)
-	printList("Differences from Istio (see also docs/from-istio.md)", plan.Differences)
-	printList("Workloads that stay without a sidecar", plan.Skipped)
-	printList("Not checked", plan.Unchecked)
-	printFindings("Warnings", plan.Warnings)
-	printFindings("Blockers of all namespaces", plan.Blockers)
-	grid := output.NewGrid("NAMESPACE", "STATE", "ISTIO PODS", "ISTHMUS PODS", "BLOCKED BY")
-	for _, n := range plan.Namespaces {
-		printFindings("Blockers of namespace "+n.Name, n.Blockers)
-		objects := slices.Compact(output.Map(n.Blockers, func(f mesh.Finding) string { return f.Object }))
-		if len(objects) == 0 && n.State == migrate.Blocked {
-			objects = []string{cmp.Or(n.BlockedBy, "the blockers of all namespaces")}
-		}
-		grid.Row(n.Name, string(n.State), strconv.Itoa(n.IstioPods), strconv.Itoa(n.IsthmusPods), several.Of(objects, 2))
-	}
-	grid.Print(p, "no namespace has mesh objects or pods with a proxy")
-}
-
-func printSteps(p *output.Printer, otherwise string, steps []migrate.Step) {
-	if len(steps) == 0 {
-		p.Printf("\nNext step: %s\n", output.Clean(otherwise))
-		return
-	}
-	section := func(title string, commands []string) {
-		p.Printf("%s\n", output.Clean(title))
-		for _, command := range commands {
-			p.Printf("    %s\n", output.Clean(command))
-		}
-	}
-	next, later := steps[0], steps[1:]
-	p.Printf("\n")
-	section("Next step: "+next.Purpose, next.Commands)
-	if len(next.Undo) > 0 {
-		section("  To go back:", next.Undo)
-	}
-	if len(later) > 0 {
-		p.Printf("\nLater steps (run isthmus migrate again before each):\n")
-	}
-	for i, step := range later {
-		section("  "+strconv.Itoa(i+2)+". "+step.Purpose, step.Commands)
-	}
 }

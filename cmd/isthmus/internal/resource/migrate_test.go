@@ -29,6 +29,7 @@ import (
 	"isthmus.dev/isthmus/config"
 	"isthmus.dev/isthmus/controlplane/analyze"
 	"isthmus.dev/isthmus/internal/cli"
+	"isthmus.dev/isthmus/internal/health"
 	"isthmus.dev/isthmus/internal/istioinstall"
 	"isthmus.dev/isthmus/mesh"
 )
@@ -44,7 +45,7 @@ type istioCluster struct {
 	secretsErr error
 	trust      *admin.TrustStatusResponse
 	injectors  injectors.State
-	values     map[string]any
+	handshake  *health.Check
 }
 
 func (c *istioCluster) read(context.Context, cli.Kubernetes, string, mesh.ClusterDomain) (*resource.Cluster, error) {
@@ -267,7 +268,8 @@ func TestMigrateFollowsAMove(t *testing.T) {
 	}
 	plan := expect("bank=ready shop=ready", "Install Isthmus")
 	var want map[string]any
-	if err := yaml.Unmarshal(fmt.Appendf(nil, `{values: {injection: {istioLabel: false}, proxy: {concurrency: 2}}, spec: {
+	if err := yaml.Unmarshal(fmt.Appendf(nil, `{
+		values: {gateway: {type: ClusterIP}, injection: {istioLabel: false}, proxy: {concurrency: 2}}, spec: {
 		routeByHost: true, outboundTrafficPolicy: {mode: REGISTRY_ONLY}, trustDomainAliases: [corp.example], trustIstio: {corp.example: [%q]}}}`,
 		c.Root.Text), &want); err != nil {
 		t.Fatal(err)
@@ -289,6 +291,8 @@ func TestMigrateFollowsAMove(t *testing.T) {
 		t.Errorf("changes in Istio: %q", plan.IstioChanges)
 	}
 	c.addAlias()
+	expect("bank=blocked shop=blocked", "istio-handshake")
+	c.handshake = &health.Check{Status: health.OK}
 	if plan = expect("bank=ready shop=ready", "Move 1 pod in bank"); strings.Contains(fmt.Sprint(plan.MeshSettings), "mesh.example") {
 		t.Errorf("a member's trust domain became an alias: %v", plan.MeshSettings)
 	}
@@ -380,7 +384,7 @@ spec:
   meshConfig: {accessLogFile: /dev/stdout, connectTimeout: 1s, enableAutoMtls: false}
 `+istioObject("security", "PeerAuthentication", "shop", "a", "{mtls: {mode: STRICT}}"))
 	got, _ := json.Marshal([]any{states, plan.HelmValues, plan.MeshSettings["spec"], plan.Warnings[0].Path})
-	const want = `["shop=ready",{"cni":{"enabled":true},"injection":{"istioLabel":false}},` +
+	const want = `["shop=ready",{"cni":{"chained":false,"enabled":true},"gateway":{"type":"ClusterIP"},"injection":{"istioLabel":false}},` +
 		`{"accessLogFile":"/dev/stdout","rootNamespace":"mesh","routeByHost":true},"connectTimeout"]`
 	if notes := strings.Join(plan.Unchecked, "\n"); string(got) != want || !strings.Contains(notes, "running pods") {
 		t.Errorf("got  %s\nwant %s\n%s", got, want, notes)

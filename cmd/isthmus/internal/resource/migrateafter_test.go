@@ -70,7 +70,7 @@ func (c *istioCluster) migration(context.Context, cli.Kubernetes, []string, mesh
 		err = json.Unmarshal(text, &inventory.Objects)
 	}
 	in := kubelist.MigrationOf(inventory)
-	in.Istio, in.Trust, in.Injectors, in.IstioValues, in.SecretsErr = c.Configuration, c.trust, c.injectors, c.values, c.secretsErr
+	in.Istio, in.Trust, in.Injectors, in.Handshake, in.SecretsErr = c.Configuration, c.trust, c.injectors, c.handshake, c.secretsErr
 	return in, err
 }
 
@@ -204,7 +204,7 @@ func TestMigrateChecksWhatSurroundsTheMesh(t *testing.T) {
 }
 
 func ofRelease(release, chart string) string {
-	return "labels: {app: istiod, helm.sh/chart: " + chart + "-1.29}, " +
+	return "labels: {app: istiod, helm.sh/chart: " + chart + "-1.29.6}, " +
 		"annotations: {meta.helm.sh/release-namespace: istio-system, meta.helm.sh/release-name: " + release + "}"
 }
 
@@ -217,8 +217,8 @@ func TestMigratePrintsEveryCommand(t *testing.T) {
 	const optIn, optOut = `sidecar.istio.io/inject: "true"`, `sidecar.istio.io/inject: "false"`
 	c := beforeInstallation(t)
 	c.MeshConfigs[0].Text = `accessLogFormat: "it's $(late)"`
-	c.values = map[string]any{"global": map[string]any{"proxy": map[string]any{"excludeOutboundPorts": "1,2", "includeIPRanges": "*"}}}
 	c.pods, c.objects = nil, manifest("v1 Namespace", "/shop", "labels: {istio.io/rev: stable}", "")+
+		injectorValues(`{global: {proxy: {excludeOutboundPorts: "1,2", includeIPRanges: "*"}}}`)+
 		manifest("v1 Namespace", "/empty", "labels: {istio-injection: enabled}", "")+
 		controlled("Deployment", "shop/web", "", "", app, istioSidecar)+controlled("StatefulSet", "shop/db", "", "", app, istioSidecar)+
 		controlled("Deployment", "shop/plain", optOut, "", app, app)+pod("shop/bare", "", istioSidecar)+
@@ -246,10 +246,6 @@ func TestMigratePrintsEveryCommand(t *testing.T) {
 	if want := `{"data":{"mesh":"accessLogFormat: it's $(late)\ntrustDomainAliases:\n- a.b.c\n"}}`; err != nil || string(out) != want {
 		t.Errorf("a shell passes the patch %s, want %s: %v", out, want, err)
 	}
-	c.objects += manifest("apps/v1 Deployment", "door/other", ofRelease("istiod", "gateway"), "")
-	if out, _ := c.run(t, "", "migrate"); strings.Contains(out, "helm --") || !strings.Contains(out, "deployment/istiod configmap/istio") {
-		t.Errorf("a release with more than istiod must stay:\n%s", out)
-	}
 }
 
 func TestMigrateRepairsWhatIstioLeftBehind(t *testing.T) {
@@ -260,7 +256,7 @@ func TestMigrateRepairsWhatIstioLeftBehind(t *testing.T) {
 	c.install()
 	c.objects = validator("") + manifest("apps/v1 Deployment", "isthmus-system/isthmus-controlplane", "",
 		`spec: {template: {spec: {containers: [{args: ['--injection={"ignoreIstioLabels":true}']}]}}}`)
-	out, code := c.run(t, "", "migrate")
+	out, code := c.run(t, "", "migrate", "-o", "json")
 	for _, want := range []string{"upgrade --set injection.istioLabel=true", "delete validatingwebhookconfiguration/istiod-default"} {
 		if code != exitFindings || !strings.Contains(out, want) {
 			t.Errorf("exit %d, want %q:\n%s", code, want, out)
@@ -277,4 +273,8 @@ func TestMigrateCountsPodsInFiles(t *testing.T) {
 	if states != "door=blocked shop=ready" {
 		t.Errorf("%s: %v", states, plan.Warnings)
 	}
+}
+
+func injectorValues(values string) string {
+	return manifest("v1 ConfigMap", "istio-system/istio-sidecar-injector", "", fmt.Sprintf("data: {values: %q}", values))
 }

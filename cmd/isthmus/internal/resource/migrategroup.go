@@ -4,7 +4,6 @@ import (
 	"context"
 	"fmt"
 	"slices"
-	"strings"
 	"time"
 
 	"isthmus.dev/isthmus/cmd/isthmus/internal/migrate"
@@ -61,25 +60,4 @@ func migrateGroup(ctx context.Context, g *cli.Globals, offline Config, contexts 
 		return report.Refusal(output.Count(blockers, "blocker") + " found")
 	}
 	return err
-}
-
-func printGroupText(p *output.Printer, plan migrate.GroupPlan) {
-	for _, c := range plan.Clusters {
-		p.Printf("== Cluster %s (context %s)\n\n", output.Clean(c.Name), output.Clean(c.Context))
-		printPlanText(p, c.Plan)
-		p.Printf("\n")
-	}
-	p.Printf("== Across clusters\n\n")
-	grid := output.NewGrid("NAMESPACE", "SERVICE", "PODS IN")
-	for _, s := range plan.Services {
-		grid.Row(s.Namespace, s.Name, strings.Join(s.Clusters, ", "))
-	}
-	grid.Print(p, "no Service is known to depend on Istio's east-west gateways")
-	for _, difference := range plan.Differences {
-		p.Printf("\n%s\n", output.Clean(difference))
-	}
-	printSteps(p, plan.Next, output.Map(plan.Steps, func(s migrate.Step) migrate.Step {
-		s.Purpose = "[" + s.Context + "] " + s.Purpose
-		return s
-	}))
 }

@@ -17,6 +17,7 @@ import (
 	"isthmus.dev/isthmus/cmd/isthmus/internal/resource"
 	"isthmus.dev/isthmus/internal/cli"
 	"isthmus.dev/isthmus/internal/golden"
+	"isthmus.dev/isthmus/internal/health"
 	"isthmus.dev/isthmus/internal/istioinstall"
 	"isthmus.dev/isthmus/mesh"
 )
@@ -59,8 +60,9 @@ func twoPrimaries(t *testing.T) primaries {
 			manifest("v1 Namespace", "/istio-system", "labels: {topology.istio.io/network: net-"+name+"}", "") +
 			manifest("v1 Namespace", "/shop", "labels: {istio-injection: enabled}", "") +
 			pod("istio-system/istiod", "labels: {app: istiod}", "{name: discovery, env: [{name: CLUSTER_ID, value: "+name+"}]}") +
-			manifest("v1 Service", "istio-system/eastwest", "", "spec: {selector: {istio: eastwest}, ports: [{port: 15021}, {port: 15443}]}, "+
-				"status: {loadBalancer: {ingress: [{hostname: "+name+".test}]}}") +
+			manifest("v1 Service", "istio-system/eastwest", "",
+				"spec: {type: LoadBalancer, selector: {istio: eastwest}, ports: [{port: 15021}, {port: 15443}]}, "+
+					"status: {loadBalancer: {ingress: [{hostname: "+name+".test}]}}") +
 			controlled("Deployment", "shop/web", "app: web", "", app, istioSidecar) + serviceOf("shop/web", "web", "", "")}
 		c.MeshConfigs, c.Root, all[name] = []istioinstall.Source{revision("istio", "")}, root, c
 	}
@@ -104,6 +106,7 @@ func preparedPrimaries(t *testing.T) primaries {
 	for _, planned := range plan.Clusters {
 		c := all[planned.Context]
 		c.certify(t)
+		c.handshake = &health.Check{Status: health.OK}
 		c.Installed, c.TrustDomain, c.trust.Authority = true, planned.Name+".mesh.test", "east"
 		c.MeshConfigs[0].Text = "trustDomainAliases: [east.mesh.test, west.mesh.test]"
 		c.Settings, _ = json.Marshal(planned.MeshSettings)
@@ -147,7 +150,8 @@ func TestMigrateBlocksAllClustersForOne(t *testing.T) {
 		"lacks the cluster of this":   add(remoteSecret("west-2")),
 		"both Istio's cluster east":   replace("value: west", "value: east"),
 		"make it a primary":           replace("app: istiod", "app: other"),
-		"share the network":           replace("net-west", "net-east"),
+		"pods of another network":     replace("h, app: web", "h, app: web, topology.istio.io/network: old"),
+		"made no handshake":           func(c *istioCluster) { c.handshake = nil },
 		"lacks the label topology":    replace("topology.istio.io/network", "a"),
 		"no east-west gateway":        replace(crossing(), ""),
 		"no external address":         replace("{hostname: west.test}", ""),
