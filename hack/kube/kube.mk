@@ -74,7 +74,7 @@ conformance-gateway-api:
 conformance-istio:
 	$(KUBE_CHECKS) -short -run '^TestIstioConformance$$' -clusters 1 -nodes 1
 
-ISTIO_FILES := bin/pilot-discovery bin/pilot-agent envoy_bootstrap_tmpl.json charts/base charts/istiod charts/gateway
+ISTIO_FILES := bin/pilot-discovery bin/pilot-agent envoy_bootstrap_tmpl.json charts/base charts/istiod charts/gateway tools/certs
 COMBINATIONS ?= 5m
 ISTIO_CHECKS = export ISTIO=$(abspath $(ISTIO)) && $(KUBE_CHECKS) -short -nodes 1
 
@@ -86,10 +86,10 @@ istio-files:
 
 test-istio: istio-files kube-build build ## compare with the real Istio in the directory ISTIO, and move from it (root)
 	$(ISTIO_CHECKS) -clusters 2 -run '^TestRealIstioComparison$$' -combinations $(COMBINATIONS)
-	$(ISTIO_CHECKS) -clusters 1 -run '^TestRealIstioMove$$'
+	$(ISTIO_CHECKS) -clusters 1 -run '^TestRealIstio(Values|Move)$$'
 	$(ISTIO_CHECKS) -clusters 1 -run '^TestRealIstioMoveBack$$'
 	$(ISTIO_CHECKS) -clusters 2 -run '^TestRealIstioPrimaries$$' -skip '/west'
-	$(ISTIO_CHECKS) -clusters 2 -run '^TestRealIstioPrimaries$$' -skip '/east'
+	$(ISTIO_CHECKS) -clusters 2 -run '^TestRealIstioPrimaries$$' -skip '/east' -overlap=false
 
 SOAK ?= 1h
 

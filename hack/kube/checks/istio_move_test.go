@@ -40,7 +40,7 @@ const moveShop = `
 `
 
 const moveNamespace = `
-{apiVersion: v1, kind: Namespace, metadata: {name: NS, labels: {istio-injection: enabled}}}
+{apiVersion: v1, kind: Namespace, metadata: {name: NS, labels: {istio.io/rev: stable}}}
 ---
 apiVersion: security.istio.io/v1
 kind: AuthorizationPolicy
@@ -112,10 +112,11 @@ func TestRealIstioMove(t *testing.T) {
 	m := startMove(t)
 	m.follow(func(moveStep) bool { return true })
 	t.Logf("figure: %d commands", m.commands)
+	m.checkBalancersAreInternal(t)
 	m.finish("isthmus.local/proxy:1", "isthmus.local/proxyv2", "isthmus.local/pilot")
 	m.sh("isthmus --context east migrate | grep 'has no Istio'; isthmus --context east check --no-canary")
 	left := m.sh("isthmus --context east trust status; kubectl --context east get meshsettings -A -o yaml")
-	if strings.Contains(left, "trustIstio") || strings.Contains(left, "O=cluster.local") {
+	if strings.Contains(left, "trustIstio") || strings.Contains(left, "O=Istio") {
 		t.Errorf("the trust in Istio's CA remains:\n%s", left)
 	}
 }
@@ -146,8 +147,8 @@ func startMove(t *testing.T) *move {
 		m.removeReplaced(t)
 		m.kubectl(t, "delete", "gatewayclass", "istio", "--ignore-not-found")
 	})
-	m.realIstio(t, "--set", "meshConfig.defaultConfig.terminationDrainDuration=10s")
-	m.istioGateway(t, "istio-ingress", "front")
+	m.env = append(m.env, m.productionIstio(t, m.dir, "--set", "meshConfig.defaultConfig.terminationDrainDuration=10s")...)
+	m.istioGateway(t, "istio-ingress", "front", internalGateway...)
 	m.diagnoseOnFailure(t)
 	for _, namespace := range []string{"alpha", "shop", "zulu"} {
 		m.apply(t, namespace, moveNamespace)

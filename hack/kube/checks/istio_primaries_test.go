@@ -18,24 +18,8 @@ import (
 // primariesPage needs two clusters with real Istio, so TestGuide does not run it.
 const primariesPage = "from-istio-multicluster.md"
 
-// sharedRoot gives each istiod an intermediate CA that cannot sign another CA, as Istio's tooling does.
-const sharedRoot = `
-ca() { openssl req -x509 -config /dev/null -newkey rsa:2048 -nodes -days 800 -addext keyUsage=critical,keyCertSign \
-  -addext subjectKeyIdentifier=hash "$@" 2>/dev/null; }
-ca -subj /O=Istio/CN=Root -addext basicConstraints=critical,CA:true -keyout root-key.pem -out root-cert.pem
-for c in east west; do
-  mkdir $c
-  ca -subj /O=Istio/CN=$c -addext basicConstraints=critical,CA:true,pathlen:0 -CA root-cert.pem -CAkey root-key.pem \
-    -keyout $c/ca-key.pem -out $c/ca-cert.pem
-  cat $c/ca-cert.pem root-cert.pem >$c/cert-chain.pem
-  kubectl --context $c create namespace istio-system
-  kubectl --context $c label namespace istio-system topology.istio.io/network=net-$c
-  kubectl --context $c -n istio-system create secret generic cacerts --from-file $c --from-file root-cert.pem
-done
-`
-
 const primaryObjects = `---
-{apiVersion: v1, kind: Namespace, metadata: {name: front, labels: {istio-injection: enabled}}}
+{apiVersion: v1, kind: Namespace, metadata: {name: front, labels: {istio.io/rev: stable}}}
 ---
 {apiVersion: v1, kind: Namespace, metadata: {name: shop, labels: {istio-injection: enabled}}}
 ---
@@ -89,6 +73,7 @@ type primary struct {
 }
 
 // TestRealIstioPrimaries runs the page under traffic, starting with the authority cluster and with the other one.
+// In a lab whose clusters have different pod networks, it joins those into one flat network.
 func TestRealIstioPrimaries(t *testing.T) {
 	for i, name := range []string{"east", "west"} {
 		t.Run(name+" first", func(t *testing.T) {
@@ -99,12 +84,32 @@ func TestRealIstioPrimaries(t *testing.T) {
 					p.removeReplaced(t)
 				})
 			}
-			installPrimaries(both)
+			page.Env = append(page.Env, installPrimaries(both)...)
 			for _, p := range both {
 				p.diagnoseOnFailure(t)
 			}
 			movePrimaries(t, page, both[i], both[i].other)
 		})
+	}
+}
+
+func (p *primary) network() string {
+	if *overlap {
+		return "net-" + p.context
+	}
+	return "flat"
+}
+
+// routeToOther has this cluster's nodes send packets straight to the other's pods, with their source addresses.
+func (p *primary) routeToOther() {
+	for _, node := range p.Nodes {
+		for _, other := range p.other.Nodes {
+			pods := p.other.kubectl(p.t, "get", "node", other.Name, "-o", "jsonpath={.spec.podCIDR}")
+			script := fmt.Sprintf("ip route replace %s via %s; nft insert rule ip isthmus-link out ip daddr %[1]s accept", pods, other.Link)
+			if out, err := kubelab("exec", "--name", p.lab, p.Name+"/"+node.Name, "--", "sh", "-ec", script); err != nil {
+				p.t.Fatal(out, err)
+			}
+		}
 	}
 }
 
@@ -118,11 +123,19 @@ func primariesOnPage(t *testing.T) (*exec.Cmd, []*primary) {
 	return page, []*primary{east, east.other}
 }
 
-func installPrimaries(both []*primary) {
-	both[0].sh(sharedRoot)
+func installPrimaries(both []*primary) (env []string) {
 	for _, p := range both {
-		p.realIstio(p.t, "--set", "global.meshID=one,global.multiCluster.clusterName="+p.context+",global.network=net-"+p.context)
-		p.istioGateway(p.t, "istio-system", "istio-eastwestgateway", "--set", "networkGateway=net-"+p.context)
+		if !*overlap {
+			p.routeToOther()
+		}
+		p.kubectl(p.t, "create", "namespace", "istio-system")
+		p.kubectl(p.t, "label", "namespace", "istio-system", "topology.istio.io/network="+p.network())
+	}
+	for _, p := range both {
+		network, values := p.network(), "global.meshID=one,global.multiCluster.clusterName="+p.context
+		env = p.productionIstio(p.t, p.dir, "--set", values+",global.network="+network)
+		p.istioGateway(p.t, "istio-system", "istio-eastwestgateway",
+			append([]string{"--set", "revision=" + istioRevision + ",networkGateway=" + network}, internalGateway...)...)
 		p.sh("kubectl --context " + p.context + " apply -f - <<'END'\n" + primaryObjects + "END")
 		for _, name := range []string{"east", "west", "both"} {
 			p.apply(p.t, "shop", primaryService, "$name", name, "$app", name)
@@ -136,6 +149,7 @@ func installPrimaries(both []*primary) {
 		p.awaitRollouts("front", "shop")
 		p.awaitAnswer(p.other.context, p.other)
 	}
+	return env
 }
 
 // readerConfig returns the kubeconfig with which the other istiod watches this cluster.
@@ -186,6 +200,7 @@ func movePrimaries(t *testing.T, page *exec.Cmd, first, second *primary) {
 		p.apply(t, "shop", primaryService, "$name", "late-"+p.context, "$app", p.context)
 		p.other.awaitAnswer("late-"+p.context, p)
 		p.endLoad()
+		p.checkBalancersAreInternal(t)
 		left := p.kubectl(t, "get", "pods,meshsettings", "-A", "-o", "jsonpath={.items[*].spec}") +
 			p.kubectl(t, "-n", "istio-system", "get", "secrets,services,gateways.networking.istio.io", "-o", "name")
 		for _, part := range []string{"local/proxyv2", "local/pilot", "trustIstio", "remote-secret", "eastwestgateway", "crossing"} {

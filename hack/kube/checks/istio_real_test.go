@@ -9,6 +9,8 @@ import (
 	"strings"
 	"testing"
 
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+
 	imagebuild "isthmus.dev/isthmus/hack/images"
 	"isthmus.dev/isthmus/hack/kube/bins"
 )
@@ -39,6 +41,52 @@ func (c *cluster) realIstio(t testing.TB, args ...string) {
 	c.loadIstioImages(t)
 	c.istioChart(t, "istio-system", "istio-base", "base", "--take-ownership")
 	c.istioChart(t, "istio-system", "istiod", "istiod", slices.Concat(istiodValues, args)...)
+}
+
+// A production Istio has a revision, which namespaces select by one of its tags.
+const istioRevision, istioTag = "blue", "stable"
+
+// productionIstio installs a revision with tags, under an intermediate CA that Istio's own tooling makes in a directory.
+// All clusters of a test share that directory's root CA. It returns what the printed commands need of the environment.
+func (c *cluster) productionIstio(t testing.TB, dir string, args ...string) (env []string) {
+	t.Helper()
+	output(t, exec.Command("make", "-C", dir, "-f", istioFile(t, "tools/certs/Makefile.selfsigned.mk"), "root-ca", c.Name+"-cacerts"))
+	c.apply(t, "istio-system", "{apiVersion: v1, kind: Namespace, metadata: {name: istio-system}}")
+	secret := []string{"-n", "istio-system", "create", "secret", "generic", "cacerts"}
+	for _, name := range []string{"ca-cert.pem", "ca-key.pem", "root-cert.pem", "cert-chain.pem"} {
+		secret = append(secret, "--from-file", filepath.Join(dir, c.Name, name))
+	}
+	c.kubectl(t, secret...)
+	c.loadIstioImages(t)
+	c.istioChart(t, "istio-system", "istio-base", "base", "--take-ownership", "--set", "defaultRevision="+istioRevision)
+	revision := []string{"--set", "revision=" + istioRevision + ",revisionTags={default," + istioTag + "}"}
+	c.istioChart(t, "istio-system", "istiod", "istiod", slices.Concat(istiodValues, revision, args)...)
+	return []string{
+		"ISTIO_ROOT_CERT=" + filepath.Join(dir, "root-cert.pem"), "ISTIO_ROOT_KEY=" + filepath.Join(dir, "root-key.pem"),
+		"ISTIOD_CHART=" + istioFile(t, "charts/istiod"), "ISTIO_BASE_CHART=" + istioFile(t, "charts/base"),
+	}
+}
+
+// internalBalancer is the annotation, and internalGateway are the values of the chart gateway, for a private load balancer.
+const internalBalancer = "networking.gke.io/load-balancer-type"
+
+var internalGateway = []string{
+	"--set-json", `service.annotations={"` + internalBalancer + `": "Internal"}`,
+	"--set", "service.loadBalancerSourceRanges={10.0.0.0/8,172.16.0.0/12}",
+}
+
+// checkBalancersAreInternal fails on a load balancer of Isthmus's that lacks the restrictions of internalGateway.
+func (c *cluster) checkBalancersAreInternal(t testing.TB) {
+	t.Helper()
+	services, err := c.typed.CoreV1().Services(system).List(t.Context(), metav1.ListOptions{})
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, s := range services.Items {
+		if s.Spec.Type == "LoadBalancer" && (s.Annotations[internalBalancer] != "Internal" || len(s.Spec.LoadBalancerSourceRanges) != 2) {
+			t.Errorf("the load balancer %s is public: %v %v", s.Name, s.Annotations, s.Spec.LoadBalancerSourceRanges)
+		}
+	}
 }
 
 // istioGateway installs a release of the chart gateway until the test ends.
