@@ -5,6 +5,7 @@ import (
 	"io"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -83,11 +84,13 @@ func savedFile(t *testing.T, text string) string {
 	return file
 }
 
-func containerIDs(t *testing.T, in ...*cluster) (all string) {
+func containerIDs(t *testing.T, in ...*cluster) string {
+	var all []string
 	for _, c := range in {
-		all += c.kubectl(t, "-n", "shop", "get", "pods", "-o", "jsonpath={..containerID}")
+		all = append(all, strings.Fields(c.kubectl(t, "-n", "shop", "get", "pods", "-o", "jsonpath={..containerID}"))...)
 	}
-	return all
+	slices.Sort(all) // JSONPath visits fields in a random order
+	return strings.Join(all, " ")
 }
 
 func stopControlPlane(t *testing.T, c *cluster) {
