@@ -44,7 +44,8 @@ printf 'host %s all all trust\n' all replication >>/tmp/data/pg_hba.conf
 echo 'create table orders (id serial primary key)' | postgres --single -D /tmp/data postgres
 exec postgres -D /tmp/data -k /tmp -h '*' -c wal_keep_size=256MB`
 
-	replicaScript = `until pg_basebackup -U postgres -h pg.shop.svc.clusterset.local -D /tmp/data -c fast -R; do rm -rf /tmp/data; sleep 1; done
+	replicaScript = `until pg_basebackup -U postgres -h pg.shop.svc.clusterset.local -D /tmp/data -c fast -R
+do rm -rf /tmp/data; sleep 1; done
 exec postgres -D /tmp/data -k /tmp -h '*'`
 
 	// writerScript keeps one session busy. It sets no timeout, so only the mesh can end a lost session.

@@ -206,7 +206,8 @@ func limitIdle(_ *rewrite.Call, r xds.Resource) (xds.Resource, error) {
 		return r, nil
 	}
 	rewrite.Edit(c.TypedExtensionProtocolOptions[string(proto.MessageName(options))], options, func(o *httpv3.HttpProtocolOptions) {
-		proto.Merge(o, &httpv3.HttpProtocolOptions{CommonHttpProtocolOptions: &corev3.HttpProtocolOptions{IdleTimeout: durationpb.New(splitIdle)}})
+		common := &corev3.HttpProtocolOptions{IdleTimeout: durationpb.New(splitIdle)}
+		proto.Merge(o, &httpv3.HttpProtocolOptions{CommonHttpProtocolOptions: common})
 	})
 	return xds.New(r.Name, c)
 }
