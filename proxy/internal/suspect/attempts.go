@@ -57,7 +57,7 @@ type upstream struct {
 }
 
 func upstreamOf(c *dataaccesslogv3.AccessLogCommon) (u upstream) {
-	fields := strings.Fields(c.GetCustomTags()[upstreamTag])
+	fields := strings.Split(c.GetCustomTags()[upstreamTag], " ") // without a connection, the protocol is empty
 	if len(fields) != 4 {
 		return u
 	}
