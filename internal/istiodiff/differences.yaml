@@ -5,7 +5,7 @@
   reason: The Ingress API is frozen, and both kinds of Gateway can express every Ingress.
   fix: replace the Ingress with a Gateway and its routes
   signs:
-  - {reason: true, about: "any Ingress that Istio serves by its IngressClass, its annotation or ingressControllerMode"}
+  - {reason: true, check: "any Ingress that Istio serves by its IngressClass, its annotation or ingressControllerMode"}
 - id: envoy-filter
   effect: breaks
   text: >-
@@ -95,7 +95,7 @@
   reason: The client's sidecar passes the connection to the pod that the client chose, without reading it.
   fix: route a Service that has a cluster IP
   signs:
-  - {reason: true, about: "any route for a headless Service, also by a wildcard"}
+  - {reason: true, check: "any route for a headless Service, also by a wildcard"}
 - id: entry-as-parent
   effect: breaks
   text: A Gateway API route cannot have a ServiceEntry as its parent.
@@ -133,7 +133,7 @@
   reason: Port settings replace all of the host's, as Istio's reference says.
   fix: repeat tls for that port
   signs:
-  - {reason: true, about: "any DestinationRule that has the mode DISABLE, and a port without tls"}
+  - {reason: true, check: "any DestinationRule that has the mode DISABLE, and a port without tls"}
 - id: name-at-listed-host
   effect: may-open
   text: >-
@@ -142,21 +142,21 @@
   reason: The virtual IP selects the host, so that clients without SNI work.
   fix: to restrict the names, route the host through an egress gateway
   signs:
-  - {reason: true, about: "the first ServiceEntry with HTTP or TLS ports under REGISTRY_ONLY"}
+  - {reason: true, check: "the first ServiceEntry with HTTP or TLS ports under REGISTRY_ONLY"}
 - id: headless-server-names
   effect: may-open
   text: With ISTIO_MUTUAL, subjectAltNames are not checked for a headless Service. The pod's own identity is.
   reason: The client's sidecar passes the connection to the pod that the client chose.
   fix: use a Service that has a cluster IP
   signs:
-  - {reason: true, about: "any DestinationRule that has subjectAltNames for a headless Service"}
+  - {reason: true, check: "any DestinationRule that has subjectAltNames for a headless Service"}
 - id: several-authorizers
   effect: may-open
   text: A workload can have CUSTOM policies with different providers. Istio denies all that those policies match.
   reason: Each policy asks its own provider.
   fix: if the policies select the same workload, check that its requests are meant to be served
   signs:
-  - {reason: true, about: "any AuthorizationPolicy that names a second provider in its namespace"}
+  - {reason: true, check: "any AuthorizationPolicy that names a second provider in its namespace"}
 - id: shadowed-at-gateway
   effect: may-break
   text: A namespace's routes through its own Gateway take precedence over other namespaces' routes, even a catch-all route.
@@ -174,7 +174,7 @@
   fix: keep one VirtualService for the host, in the service's or a root namespace
   see: namespaces.md#virtualservices-in-the-mesh
   signs:
-  - {reason: true, about: "any VirtualService that competes with another namespace for a host"}
+  - {reason: true, check: "any VirtualService that competes with another namespace for a host"}
   - {code: ISM0225, reason: true}
   - {code: ISM0229, kind: VirtualService}
 - id: scope-hides-no-routes
@@ -185,7 +185,7 @@
   reason: A Sidecar selects hosts, and exportTo selects the clients of routes.
   fix: limit the VirtualService with exportTo, or list its namespace in the Sidecars
   signs:
-  - {reason: true, about: "any VirtualService that routes another namespace's Service, and that a Sidecar omits"}
+  - {reason: true, check: "any VirtualService that routes another namespace's Service, and that a Sidecar omits"}
 - id: policy-closes-undeclared-port
   effect: may-break
   text: If a RequestAuthentication copies claims or the payload into headers, its workloads' ports that declare no protocol accept only HTTP.
@@ -254,7 +254,7 @@
   fix: if clients dial an address, list it in addresses
   see: protocols.md#routing-by-host-and-sni
   signs:
-  - {reason: true, about: "any ServiceEntry that has a TCP port and no addresses"}
+  - {reason: true, check: "any ServiceEntry that has a TCP port and no addresses"}
 - id: both-route-apis
   effect: may-break
   text: >-
@@ -270,7 +270,7 @@
   reason: A client must not choose the name that is verified.
   fix: set sni to a name in the server's certificate
   signs:
-  - {reason: true, about: "any DestinationRule that originates TLS to a Service without sni"}
+  - {reason: true, check: "any DestinationRule that originates TLS to a Service without sni"}
 - id: tcp-route-to-http-port
   effect: may-break
   text: A tcp or tls route cannot lead to a port that declares HTTP, if its pods have sidecars.
@@ -294,7 +294,7 @@
   fix: delete the routes that are not meant to apply
   see: protocols.md#externalname-services
   signs:
-  - {reason: true, about: "any route for an alias of a routed host"}
+  - {reason: true, check: "any route for an alias of a routed host"}
 - id: address-before-host
   effect: depends
   text: >-
@@ -313,7 +313,7 @@
   reason: A listed name must not open every address.
   fix: list the address in addresses
   signs:
-  - {reason: true, about: "the first ServiceEntry with HTTP or TLS ports under REGISTRY_ONLY"}
+  - {reason: true, check: "the first ServiceEntry with HTTP or TLS ports under REGISTRY_ONLY"}
 - id: range-without-routes
   effect: depends
   text: >-

@@ -69,8 +69,8 @@ type Sign struct {
 	Level mesh.Level `json:"level"`
 	// Reason selects the findings whose reason is the row's ID. No other sign selects a finding that has a reason.
 	Reason bool `json:"reason"`
-	// About describes the objects that have such a finding, if the manual has no code for it.
-	About string `json:"about"`
+	// Check describes what is checked to make such a finding, if the manual has no code for it.
+	Check string `json:"check"`
 	// Path matches a finding's field path.
 	Path *regexp.Regexp `json:"path"`
 	// Field must be present in the object. Its keys are separated by dots, and lists are searched.

@@ -96,8 +96,8 @@ func tableRow(t *testing.T, row Row) string {
 	var signs []string
 	for _, s := range row.Signs {
 		switch {
-		case s.About != "":
-			signs = append(signs, s.About)
+		case s.Check != "":
+			signs = append(signs, s.Check)
 		case slices.ContainsFunc(mesh.Codes(), func(c mesh.Code) bool { return c.ID == s.Code }):
 			signs = append(signs, fmt.Sprintf("[%s](findings.md#%s)", s.Code, strings.ToLower(s.Code)))
 		case s.Reason || s.Code != "":
