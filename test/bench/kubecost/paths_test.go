@@ -19,6 +19,8 @@ const (
 	// A TCP client's first byte requests a reply of one of these sizes.
 	small, bulk           = 's', 'b'
 	smallBytes, bulkBytes = 256, 64 << 20
+	// Zeros follow up to requestBytes, because Istio's inspectors would wait for them.
+	requestBytes = 16
 )
 
 var pathRows = []string{"tcp", "bulk", "http", "undeclared", "external"}
@@ -115,8 +117,8 @@ func (t trial) serve(listener net.Listener, isHTTP bool) {
 		for conn, err := listener.Accept(); err == nil; conn, err = listener.Accept() {
 			go func() {
 				defer conn.Close()
-				kind := make([]byte, 1)
-				_, err := conn.Read(kind)
+				kind := make([]byte, requestBytes)
+				_, err := io.ReadFull(conn, kind)
 				for left := replyBytes(kind[0]); left > 0 && err == nil; left -= len(reply) {
 					_, err = conn.Write(reply[:min(left, len(reply))])
 				}
@@ -157,7 +159,7 @@ func (c caller) downloads(connections int, kind byte) func() error {
 	buffer := make([]byte, 1<<20)
 	return func() error {
 		return c.each(connections, func(conn net.Conn) error {
-			_, err := conn.Write([]byte{kind})
+			_, err := conn.Write(append([]byte{kind}, make([]byte, requestBytes-1)...))
 			for left := replyBytes(kind); left > 0 && err == nil; left -= len(buffer) {
 				_, err = io.ReadFull(conn, buffer[:min(left, len(buffer))])
 			}
