@@ -363,10 +363,11 @@ func (m *machine) probed(r result) {
 
 // replaceSilent reconnects the slots whose connection through a recovered peer is still silent. After a cut link, TCP repeats its
 // last segment only seconds later. New requests would wait for that, and fail if Envoy's keepalive timeout came first.
-func (m *machine) replaceSilent(now time.Time, recovered peer) {
+// A connection that received anything while the probe ran is as fast as the probe, and a new one would be slower.
+func (m *machine) replaceSilent(probed time.Time, recovered peer) {
 	for _, w := range m.waits {
-		if slices.ContainsFunc(w.targets, func(t target) bool { return t.peer == recovered }) {
-			m.reconnect(now, w.targets[len(w.targets)-1])
+		if w.since.Before(probed) && slices.ContainsFunc(w.targets, func(t target) bool { return t.peer == recovered }) {
+			m.reconnect(probed, w.targets[len(w.targets)-1])
 		}
 	}
 }

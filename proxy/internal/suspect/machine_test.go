@@ -117,6 +117,16 @@ func TestRecoveredGatewayGetsNewConnectionsForSilentOnes(t *testing.T) {
 	}
 }
 
+func TestConnectionThatOvertakesTheProbeIsKept(t *testing.T) {
+	r := newRun(gateway, slot)
+	r.pass(2*time.Second).want(t, "suspect gateway")
+	r.reply()
+	r.socket.sinceReceived = time.Second // on a long link, it soon waits again
+	r.pass(2 * scanInterval)
+	r.alive[gateway.peer] = true
+	r.pass(scanInterval).want(t, "")
+}
+
 func TestSuspectIsForgottenWithItsEndpoint(t *testing.T) {
 	r := newRun(pod)
 	r.pass(time.Second).want(t, "suspect endpoint")
