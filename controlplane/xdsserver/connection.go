@@ -59,6 +59,7 @@ func (c *connection) state() (state xds.State, ok bool) {
 		c.selected = false // the plans that it waits for are no changes
 		return xds.State{}, false
 	}
+	state = c.withReserve(state) // first: it changes the state's versions, by which the quarantine recognizes a verdict
 	state = c.rejected.Apply(quarantine.Source{Proxy: c.id, Plan: *plan, Demand: c.demand.current, Selection: selection}, state)
 	c.demand.selected(selection)
 	if c.id.Kind == mesh.Edge { // it has every import, and subscribes only to report their use
@@ -68,7 +69,7 @@ func (c *connection) state() (state xds.State, ok bool) {
 	if c.poll == nil && c.rejected.Idle() {
 		c.streams.rest(c.waker, c.selection, c.cfg.Now())
 	}
-	return c.withReserve(state), !c.selection.Incomplete()
+	return state, !c.selection.Incomplete()
 }
 
 func (c *connection) stopPolling() {
