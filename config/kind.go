@@ -3,6 +3,7 @@ package config
 import (
 	"slices"
 	"strings"
+	"sync"
 )
 
 // The kinds of objects.
@@ -85,12 +86,17 @@ func (k Kind) Resource() string {
 
 // KindNamed finds the kind that a person means: any case, singular, plural or short.
 func KindNamed(typed string) (Kind, bool) {
-	all, typed := append(Kinds(), namespaceKind().Kind), strings.ToLower(typed)
-	at := slices.IndexFunc(all, func(k Kind) bool {
-		return typed == strings.ToLower(k.Name) || typed == k.Resource() || typed == k.Resource()+"."+k.Group || typed == k.Short
-	})
-	if at < 0 {
-		return Kind{}, false
-	}
-	return all[at], true
+	k, found := kindsBySpelling()[strings.ToLower(typed)]
+	k.Versions = slices.Clone(k.Versions)
+	return k, found
 }
+
+var kindsBySpelling = sync.OnceValue(func() map[string]Kind {
+	all := map[string]Kind{}
+	for _, k := range slices.Backward(append(Kinds(), namespaceKind().Kind)) { // the first kind keeps a shared spelling
+		for _, name := range []string{strings.ToLower(k.Name), k.Resource(), k.Resource() + "." + k.Group, k.Short} {
+			all[name] = k
+		}
+	}
+	return all
+})
