@@ -153,6 +153,10 @@ func (s *Seen) called(e *drawn, k ends, c *side) {
 	if e.Servers != nil {
 		attempts, received := e.Callers.Attempts-c.late, e.Servers.Number+early+c.unproxied
 		e.Lost = new(attempts - min(attempts, received))
+		if k.protocol.IsHTTP() && e.Servers.Number == 0 && k.destination.Value().cluster == s.Window.Self {
+			// An ingress gateway never reports as a server, but a successful response proves that it got the request.
+			*e.Lost = min(*e.Lost, e.Callers.Attempts-min(e.Callers.Attempts, e.Callers.Number-e.Callers.Errors))
+		}
 		// Servers report a connection sooner than clients, and clients of earlier releases report none.
 		e.callers.Open = max(e.callers.Open, e.servers.Open)
 		e.callers.Interrupted = max(e.callers.Interrupted, min(e.servers.Interrupted, e.callers.Number-e.callers.Errors))

@@ -20,6 +20,7 @@ func TestRequestsToPodsWithoutOurProxyAreNotLost(t *testing.T) {
 	}{
 		{"Istio's pod", istio, "", 200, 0, 0, "received ?, lost ?"},
 		{"an error of a pod without any sidecar", "", "", 500, 0, 0, "received ?, lost ?"},
+		{"an ingress gateway, which does not report as a server", party(pods).Principal, "", 200, 0, 0, "lost 0"},
 		{"half moved", istio, "", 200, 7, 7, "lost 0"},
 		{"half moved, with real loss", istio, "", 200, 7, 4, "lost 3"},
 		{"no connection", "", "UF", 503, 0, 0, "lost 10"},
