@@ -55,7 +55,7 @@ func checkCalls(w telemetry.Window) []health.Check {
 	return []health.Check{{
 		ID: "calls", Status: health.Warn,
 		Message: fmt.Sprintf("in the last %v, calls got no response from %s", callsWindow, several.Of(slices.Compact(hosts), mostUnanswered)),
-		Hint:    "'isthmus edges' shows the clients, and 'isthmus explain route' their endpoints; check that those applications respond",
+		Hint:    "'isthmus stat service NAME -n NS --why' shows the cause, and 'isthmus analyze' finds routes that lead to no pod",
 	}}
 }
 

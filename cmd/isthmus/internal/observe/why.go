@@ -93,7 +93,11 @@ func (doc whyDoc) print(p *output.Printer) {
 		failures.Cells(cells(f.Count, f.Cause.Text, f.Cause.Status, f.Cause.Flags, f.Cluster, f.Version, f.Backend, f.ClientCluster)...)
 	}
 	p.Printf("\n")
-	failures.Print(p, "no failures")
+	none := "no failures"
+	if anyDenied(doc.Items) {
+		none += " other than the denied calls above"
+	}
+	failures.Print(p, none)
 	calls := output.NewGrid("CLIENT", "CALLS", "CLUSTER", "REQUESTS", "ERRORS", "DENIED", "P99", "CAUSE")
 	for _, d := range doc.Dependencies {
 		cause := d.Cause.Text
