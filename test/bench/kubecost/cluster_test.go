@@ -120,7 +120,7 @@ func parse(format string, args ...any) *unstructured.Unstructured {
 
 func resourceOf(o object) string {
 	resource, _ := meta.UnsafeGuessKindToResource(o.GetObjectKind().GroupVersionKind())
-	return strings.Replace(resource.Resource, "gatewaies", "gateways", 1)
+	return strings.NewReplacer("gatewaies", "gateways", "settingses", "settings").Replace(resource.Resource)
 }
 
 func collection(o object) string {

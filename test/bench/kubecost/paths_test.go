@@ -67,6 +67,7 @@ func (t trial) paths(west *cluster) {
 	at := func(address string, port int) caller {
 		return caller{client, fmt.Sprint(address, ":", port), near.host()}
 	}
+	await(t.B, "a request to an unused address follows its Host", at(t.east.ip(99), declaredHTTP).requests(1, 1, 1))
 	external, remoteHTTP := at(bridge, declaredHTTP), at(vips[0], declaredHTTP)
 	external.host, remoteHTTP.host = "www.example.com", far.host()
 	t.measurePaths(proxies, []flow{
