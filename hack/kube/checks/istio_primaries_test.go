@@ -202,7 +202,8 @@ func movePrimaries(t *testing.T, page *exec.Cmd, first, second *primary) {
 		p.endLoad()
 		p.checkBalancersAreInternal(t)
 		left := p.kubectl(t, "get", "pods,meshsettings", "-A", "-o", "jsonpath={.items[*].spec}") +
-			p.kubectl(t, "-n", "istio-system", "get", "secrets,services,gateways.networking.istio.io", "-o", "name")
+			p.kubectl(t, "-n", "istio-system", "get", "secrets,services,gateways.networking.istio.io", "-o", "name",
+				"-l", "owner!=helm") // the plan leaves the records of Helm's releases
 		for _, part := range []string{"local/proxyv2", "local/pilot", "trustIstio", "remote-secret", "eastwestgateway", "crossing"} {
 			if strings.Contains(left, part) {
 				t.Errorf("%s still has %s", p.context, part)

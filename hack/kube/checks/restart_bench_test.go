@@ -12,7 +12,7 @@ import (
 const restarted = 100
 
 // paces are how many pods are replaced at a time: as many as the machine has processors, and Kubernetes' default, which is made for nodes that
-// have their own. See docs/design/xds.md#slow-sidecars.
+// have their own.
 var paces = []string{fmt.Sprint(runtime.NumCPU()), "25%"}
 
 // fleet is a deployment whose pods end at once when they are told to.
