@@ -20,6 +20,7 @@ import (
 	"isthmus.dev/isthmus/internal/bell"
 	"isthmus.dev/isthmus/internal/foreign"
 	"isthmus.dev/isthmus/internal/hint"
+	"isthmus.dev/isthmus/internal/hint/wire"
 )
 
 const (
@@ -247,7 +248,7 @@ func (f *feeds) rest(now time.Time) time.Duration {
 func newEvent(a ask, text []byte, err error) event {
 	if err != nil {
 		text, _ = json.Marshal(map[string]string{ // strings can always be written
-			"code": strings.ToLower(status.Code(err).String()), "message": status.Convert(err).Message(), "hint": hint.Of(err),
+			"code": strings.ToLower(status.Code(err).String()), "message": status.Convert(wire.Status(err)).Message(), "hint": hint.Of(err),
 		})
 	}
 	sum := sha256.Sum256(fmt.Appendf(nil, "%#v %t %s", a, err != nil, text))

@@ -53,12 +53,14 @@ var charts = []chart{
 	{"p50", `histogram_quantile(0.5, ` + latency + `)`},
 	{"p99", `histogram_quantile(0.99, ` + latency + `)`},
 	{deniedChart, `sum by (%[2]s) (rate(isthmus_denied_total{%[1]s}[%[3]s]))`},
+	{bytesChart, `max by (%[2]s) (sum by (%[2]s, reporter) (rate(istio_tcp_sent_bytes_total{%[1]s}[%[3]s]))` +
+		` + sum by (%[2]s, reporter) (rate(istio_tcp_received_bytes_total{%[1]s}[%[3]s])))`},
 }
 
 const (
 	latency = `sum by (le, %[2]s) (rate(istio_request_duration_milliseconds_bucket{reporter="destination",%[1]s}[%[3]s]))`
-	// deniedChart is shown only if there were denials.
-	deniedChart = "denied"
+	// These charts are shown only if they have data. East-west gateways relay all traffic as TCP, so a cluster has no bytesChart.
+	deniedChart, bytesChart = "denied", "bytes"
 )
 
 // readCharts asks about the calls of the last hour, or of since: to a service, by the cluster that answered, or to a cluster, by that of
@@ -82,6 +84,9 @@ func readCharts(ctx context.Context, c clients, a ask) (any, error) {
 		out.Spans = longSpans
 	}
 	for _, one := range charts {
+		if one.name == bytesChart && q.Get("cluster") != "" {
+			continue
+		}
 		expression := fmt.Sprintf(one.expression, selector, by, window)
 		r, err := c.mesh.Query(ctx, &admin.QueryRequest{
 			Expression: expression, EndUnixMs: end.UnixMilli(), SpanMs: span.Milliseconds(), StepMs: step.Milliseconds(),
@@ -90,7 +95,7 @@ func readCharts(ctx context.Context, c clients, a ask) (any, error) {
 			return nil, err
 		}
 		out.Start, out.Step = r.GetStartUnixMs(), r.GetStepMs()
-		if one.name != deniedChart || len(r.GetSeries()) > 0 {
+		if one.name != deniedChart && one.name != bytesChart || len(r.GetSeries()) > 0 {
 			out.Charts = append(out.Charts, view.ChartOf(one.name, expression, r, mostLines))
 		}
 	}
@@ -104,12 +109,16 @@ func readQuery(ctx context.Context, c clients, a ask) (any, error) {
 	if err != nil || since < 0 {
 		return nil, status.Errorf(codes.InvalidArgument, "invalid time range %.40q: use a duration such as 30m", q.Get("since"))
 	}
-	expression := q.Get("expression")
-	r, err := c.mesh.Query(ctx, &admin.QueryRequest{Expression: expression, EndUnixMs: a.end().UnixMilli(), SpanMs: since.Milliseconds()})
+	request := &admin.QueryRequest{Expression: q.Get("expression"), EndUnixMs: a.end().UnixMilli(), SpanMs: since.Milliseconds()}
+	if q.Has("coarse") { // for sparklines
+		request.StepMs = chartStep.Milliseconds()
+	}
+	r, err := c.mesh.Query(ctx, request)
 	if err != nil {
 		return nil, err
 	}
-	return view.Charts{Start: r.GetStartUnixMs(), Step: r.GetStepMs(), Charts: []view.Chart{view.ChartOf("query", expression, r, mostSeries)}}, nil
+	chart := view.ChartOf("query", request.GetExpression(), r, mostSeries)
+	return view.Charts{Start: r.GetStartUnixMs(), Step: r.GetStepMs(), Charts: []view.Chart{chart}}, nil
 }
 
 func readMetrics(ctx context.Context, c clients, _ ask) (any, error) {

@@ -71,6 +71,7 @@ func TestTapRefused(t *testing.T) {
 		query, want   string
 	}{
 		{false, false, "", "isthmus dashboard --allow-tap"},
+		{false, false, "", `"message":"live requests are disabled`},
 		{true, true, "", "this control plane shows nobody"},
 		{true, false, "?status=teapot", "is not a status"},
 		{true, false, "?path=" + strings.Repeat("a", longestQuery), "the limit is"},

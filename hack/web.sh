@@ -2,7 +2,7 @@
 # Builds the dashboard's page from dashboard/web into dashboard/dist, which is committed, so that Go programs build without Node.
 #
 #   hack/web.sh            write dashboard/dist
-#   hack/web.sh --verify   test the page's parts, write nothing; exit 1 if dashboard/dist is not what its sources give
+#   hack/web.sh --verify   test the page's parts and their imports, write nothing; exit 1 if dashboard/dist is not what its sources give
 #   hack/web.sh --lint FILE...  run oxlint on the files, named from the root of the clone
 set -eu
 root=$(cd "$(dirname "$0")/.." && pwd)
@@ -32,6 +32,7 @@ case ${1-} in
 	"$node" node node_modules/vite/bin/vite.js build --logLevel warn
 	;;
 --verify)
+	"$node" node node_modules/oxlint/bin/oxlint --config .oxlintrc.json --allow correctness --format unix src
 	"$node" node node_modules/vitest/vitest.mjs run
 	stage=$(mktemp -d)
 	trap 'rm -rf "$stage"' EXIT

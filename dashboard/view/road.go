@@ -118,9 +118,6 @@ func (s *stretch) road(gone func(string) bool) Road {
 		r.Received, r.Refused = &s.received, &s.refused
 	}
 	lost := s.lost != nil && *s.lost > 0
-	if lost && float64(*s.lost) >= failing*float64(s.calls.Attempts) {
-		r.Health = Failing
-	}
 	switch {
 	case !lost && r.Errors == 0:
 	case lost && gone(s.to):

@@ -89,9 +89,6 @@ func callersOf(namespace, name string, edges *admin.EdgesResponse) []Caller {
 		one.deny(e.GetDenials())
 		c.Calls = one.shown()
 		c.Health = healthOf(c.Calls)
-		if c.Lost != nil && *c.Lost > 0 {
-			c.Health = worst(c.Health, Degraded)
-		}
 		out = append(out, c)
 	}
 	return out

@@ -105,15 +105,17 @@ func worst(all ...Health) Health {
 	return slices.MinFunc(append(all, Well), func(a, b Health) int { return cmp.Compare(slices.Index(order, a), slices.Index(order, b)) })
 }
 
+// healthOf counts only errors that clients saw as failures. An interrupted session may have failed nothing.
 func healthOf(c Calls) Health {
-	failed := c.SuccessRate != nil && 1-*c.SuccessRate >= failing
-	reconnected := c.Interrupted > 0 && c.Open > 0 && c.Errors != nil && *c.Errors == 0
+	harmed := c.SuccessRate != nil && 1-*c.SuccessRate >= failing
+	// A TCP client redials an absent member without end, so failed connects outnumber the sessions that work.
+	inSession := c.Open > 0 && c.BytesPerSecond > 0 && c.P50Ms == nil
 	switch {
-	case failed && !reconnected:
+	case harmed && float64(*c.Errors) >= failing*float64(*c.Requests) && !inSession:
 		return Failing
 	case c.tooMany(c.Requests):
 		return Denying
-	case failed:
+	case harmed:
 		return Degraded
 	}
 	return Well

@@ -84,7 +84,7 @@ func TestMap(t *testing.T) {
 		&admin.EdgesResponse{SpanMs: 60_000, Edges: []*admin.Edge{
 			edge("east", "west", calls(60, 0), new(uint64(0))), edge("east", "west", calls(60, 0), new(uint64(30))), edge("east", "", calls(5, 5), nil), edge("west", "east", calls(1, 0), nil),
 		}}, "", 0)
-	if len(m.Roads) != 2 || m.Roads[0].Requests != 120 || *m.Roads[0].Lost != 30 || m.Roads[0].Health != Failing || m.Roads[1].Lost != nil {
+	if len(m.Roads) != 2 || m.Roads[0].Requests != 120 || *m.Roads[0].Lost != 30 || m.Roads[0].Health != Well || m.Roads[1].Lost != nil {
 		t.Errorf("roads %+v", m.Roads)
 	}
 	if m.Clusters[0].Health != Well || m.Clusters[1].Health != Down || m.Clusters[1].Requests != nil {
@@ -105,7 +105,7 @@ func TestCallers(t *testing.T) {
 	if since := d.Places[0].DownSince; since == nil || since.Unix() != 6 || d.Places[1].DownSince != nil || d.Places[2].DownSince != nil {
 		t.Errorf("east is down since %v, north %v, west %v; want second 6 and two of which it is not known", since, d.Places[1].DownSince, d.Places[2].DownSince)
 	}
-	if len(d.Callers) != 1 || *d.Callers[0].Received != 9 || d.Callers[0].Health != Degraded {
+	if len(d.Callers) != 1 || *d.Callers[0].Received != 9 || d.Callers[0].Health != Well {
 		t.Errorf("callers %+v", d.Callers)
 	}
 	if DetailOf(all, "shop", "ratings", nil, nil) != nil {

@@ -19,6 +19,12 @@ func TestDashboard(t *testing.T) {
 	browse(t, nil, "tour", "story", "days")
 }
 
+// TestOverviewAgreesWithClients plays faults, and compares the dashboard's first screen with what the clients count.
+func TestOverviewAgreesWithClients(t *testing.T) {
+	t.Parallel()
+	up(t).tour(t, nil, "overview")
+}
+
 // browse runs scripts of dashboard/web/tour against a demo that has had some requests.
 func browse(t *testing.T, args []string, names ...string) {
 	d := up(t)

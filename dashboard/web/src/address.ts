@@ -15,7 +15,7 @@ export function parse(path: string, search: string): Route {
   const parts = path.split('/').filter(Boolean).map(decode)
   const query: Record<string, string> = {}
   new URLSearchParams(search).forEach((value, key) => { query[key] = value })
-  const [page = 'services', namespace = '', name = ''] = parts
+  const [page = 'overview', namespace = '', name = ''] = parts
   return { page: isPage(page) && Math.max(0, parts.length - 1) === places[page].parts ? page : '', namespace, name, query }
 }
 
@@ -31,7 +31,7 @@ function decode(part: string): string {
 
 /** format is the address of a route. */
 export function format(r: Partial<Route>): string {
-  const parts = [r.page ?? 'services', r.namespace, r.name].filter((p): p is string => !!p).map(encodeURIComponent)
+  const parts = [r.page ?? 'overview', r.namespace, r.name].filter((p): p is string => !!p).map(encodeURIComponent)
   const query = new URLSearchParams(Object.entries(r.query ?? {}).filter(([, value]) => value !== '')).toString()
   return '/' + parts.join('/') + (query && '?' + query)
 }

@@ -1,14 +1,16 @@
 import { useSignalEffect } from '@preact/signals'
 import { useEffect } from 'preact/hooks'
 import { locked } from './feed'
-import { Cursor, Then } from './cursor'
+import { Cursor, HistoryStart, Then } from './cursor'
 import { volume, whole } from './format'
 import { Live } from './live'
 import { Banners } from './members'
+import { Menu, Tabs } from './menu'
 import { seconds } from './moment'
 import { ChangesPage } from './pages/changes'
 import { Explain } from './pages/explain'
 import { MapPage } from './pages/map'
+import { Overview } from './pages/overview'
 import { ServicePage } from './pages/service'
 import { Services } from './pages/services'
 import { Settings } from './pages/settings'
@@ -25,11 +27,9 @@ import { WhatIf } from './pages/whatif'
 import { Empty, Link } from './parts'
 import { KeysDialog, SearchButton, SearchDialog } from './search'
 import { route } from './route'
-import { all, places, type Place } from './places'
+import { places, type Place } from './places'
 import { language, t } from './text'
 import { theme } from './theme'
-
-const menus = ['traffic', 'routing', 'mesh'] as const
 
 const kinds: Record<string, string> = { httproute: 'HTTPRoute', grpcroute: 'GRPCRoute', tlsroute: 'TLSRoute', tcproute: 'TCPRoute', virtualservice: 'VirtualService' }
 
@@ -53,7 +53,7 @@ export function App() {
     <>
       <a class="skip" href="#content">{t('skip')}</a>
       <header>
-        <Link to={{ page: 'services' }} class="brand"><img src="/assets/icon.svg" alt="" width="24" height="24" /> Isthmus</Link>
+        <Link to={{ page: 'overview' }} class="brand"><img src="/assets/icon.svg" alt="" width="24" height="24" /> Isthmus</Link>
         <SearchButton />
         <Standing />
       </header>
@@ -62,23 +62,10 @@ export function App() {
       <KeysDialog />
       <main id="content" tabIndex={-1}>
         <Banners />
-        <h1>{title}</h1>
+        <div class="heading"><h1>{title}</h1><Tabs /></div>
         {untold ? <Empty text={t('noPast')} /> : <><Then /><Page key={[page, namespace, name, at].join('/')} /></>}
       </main>
     </>
-  )
-}
-
-function Menu() {
-  const { page } = route.value
-  const open = page && ((places[page] as Place).under ?? page)
-  return (
-    <nav aria-label={t('menu')}>{menus.map((m) => (
-      <div key={m} role="group" aria-label={t(m)}>
-        <span class="quiet" aria-hidden="true">{t(m)}</span>
-        {all.filter(([, p]) => p.menu === m).map(([p]) => <Link key={p} to={{ page: p }} aria-current={p === open ? 'page' : undefined}>{t(p)}</Link>)}
-      </div>
-    ))}</nav>
   )
 }
 
@@ -88,8 +75,8 @@ function Standing() {
   return <Live page="status" quiet>{(s) => (
     <>
       {s.past && <Cursor past={s.past} />}
-      <span class="standing">{t('reached', { cluster: s.cluster })}<span class="quiet"> {s.federation}</span>
-        {s.asked > 0 && <span class="quiet cost" title={t('observing', { clusters: whole(s.asked, l), seconds: String(s.periodSeconds) })}> ↓ {volume(s.bytesPerSecond, l)}</span>}
+      <span class="standing" title={s.asked > 0 ? `${t('observing', { clusters: whole(s.asked, l), seconds: String(s.periodSeconds) })}: ${volume(s.bytesPerSecond, l)}` : undefined}>
+        {t('reached', { cluster: s.cluster })}<span class="quiet"> {s.federation}</span>
       </span>
     </>
   )}</Live>
@@ -98,6 +85,7 @@ function Standing() {
 function Page() {
   const { page, namespace, name } = route.value
   switch (page) {
+    case 'overview': return <Overview />
     case 'services': return <Live page="services">{(d) => <Services data={d} />}</Live>
     case 'service': return <Live page="service" path={`/${namespace}/${name}`}>{(d) => <ServicePage data={d} />}</Live>
     case 'map': return <MapPage />
@@ -108,7 +96,7 @@ function Page() {
     case 'route': return <Live page="route" path={`/${namespace}/${name}`}>{(d) => <RoutePage data={d} />}</Live>
     case 'explain': return <Explain />
     case 'whatif': return <WhatIf />
-    case 'events': return <Live page="events">{(d) => <Events data={d} />}</Live>
+    case 'events': return <><HistoryStart /><Live page="events">{(d) => <Events data={d} />}</Live></>
     case 'tap': return <Tap />
     case 'traces': return <Live page="traces">{(d) => <Traces data={d} />}</Live>
     case 'trace': return <Live page="trace" path={'/' + namespace}>{(d) => <TracePage data={d} id={namespace} />}</Live>

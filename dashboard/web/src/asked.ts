@@ -6,14 +6,14 @@ import { once, type Failure } from './feed'
 export interface Asked<T> { data: T | null; failure: Failure | null }
 
 /** useAsked asks for a page now and then, while somebody sees this tab. What is about an hour needs no stream of its own, of which a browser has six. */
-export function useAsked<P extends keyof Pages>(page: P, path: string, every: number): Asked<Pages[P]> {
+export function useAsked<P extends keyof Pages>(page: P, path: string, every: number, wanted = true): Asked<Pages[P]> {
   const [now, set] = useState<Asked<Pages[P]> & { path: string }>({ data: null, failure: null, path })
   useEffect(() => {
     let ended = false
     let timer = 0
     const look = async () => {
       clearTimeout(timer)
-      if (document.hidden) return
+      if (document.hidden || !wanted) return
       try {
         const data = await once(page, path)
         if (!ended) set({ data, failure: null, path })
@@ -26,6 +26,6 @@ export function useAsked<P extends keyof Pages>(page: P, path: string, every: nu
     void look()
     document.addEventListener('visibilitychange', look)
     return () => { ended = true; clearTimeout(timer); document.removeEventListener('visibilitychange', look) }
-  }, [page, path])
+  }, [page, path, wanted])
   return now.path === path ? now : { data: null, failure: null }
 }

@@ -40,3 +40,12 @@ export function Then() {
   const ago = Math.max(0, (span.value?.now ?? Date.now() / 1000) - at)
   return <div class="banner then" role="status">{t('pastShown', { time: moment(text(at), language.value), age: duration(ago, language.value) })}</div>
 }
+
+/** almostAnHour allows for the rounding of a full history's start. */
+const almostAnHour = 3500
+
+/** HistoryStart explains a history that is shorter than the usual hour. */
+export function HistoryStart({ ofMetrics = false }: { ofMetrics?: boolean }) {
+  if (!span.value || span.value.now - span.value.from > almostAnHour) return null
+  return <p class="quiet history-start">{t('historyStart', { time: moment(text(span.value.from), language.value) })} {ofMetrics && t('keepHistory')}</p>
+}

@@ -1,4 +1,7 @@
+import type { Finding } from './finding'
 import type { InspectionPages } from './inspection'
+
+export type { Finding }
 
 // What the server tells, as package view has it. null is unknown.
 
@@ -103,7 +106,6 @@ export interface Node extends Sessions { id: string; kind: 'service' | 'workload
 /** Matrix has the places in clusters of caller and server, requests in a minute, and whether calls fail. */
 export interface Matrix { clusters: string[]; pairs: [from: number, to: number, requests: number, failing: number][] }
 
-export interface Finding { code: string; level: string; object: string; path: string; message: string; fix: string }
 export interface Check { id: string; status: string; message: string; hint: string; causedBy?: string }
 export interface Proxy { namespace: string; name: string; kind: string; version: string; connected: boolean; behind: string[] | null; nack: string; health: Health }
 
@@ -237,6 +239,7 @@ export interface Pulse {
 export interface Token { id: string; cluster: string; namespaces: string[]; state: string; expires: string }
 export interface PartnerLink { name: string; trustDomain: string; state: string; endpoint: string; namespaces: string[]; refreshedSeconds: number | null; message: string; hint: string }
 
+export interface Members { clusters: { name: string; state: string; drained: boolean; services: number | null }[]; rotation: string; target: string[] | null }
 export interface Standing { cluster: string; federation: string; role: string; region: string; ready: boolean; version: string; past: Past | null; writes: boolean; asked: number; periodSeconds: number; bytesPerSecond: number }
 export interface Past { from: string; now: string; warnings: { at: string; text: string }[] }
 
@@ -280,7 +283,7 @@ export interface Pages extends InspectionPages {
   shares: { items: Called[] }
   map: Roads
   graph: Graph
-  members: import('./members').Members
+  members: Members
   matrix: Matrix
   findings: { items: Finding[]; checks: Check[] }
   proxies: { items: Proxy[] }

@@ -1,5 +1,6 @@
 import { signal } from '@preact/signals'
 import { useEffect } from 'preact/hooks'
+import type { Members, Place, Service } from './data'
 import { follow } from './feed'
 import { Link, target } from './parts'
 import { route } from './route'
@@ -7,8 +8,6 @@ import { stateName } from './states'
 import { known, t, type Key } from './text'
 
 // The member clusters, as every page shows them: one name for each state, one colour for each cluster.
-
-export interface Members { clusters: { name: string; state: string; drained: boolean; services: number | null }[]; rotation: string; target: string[] | null }
 
 /** members is null until the first response. Banners keeps it current. */
 export const members = signal<Members | null>(null)
@@ -24,6 +23,16 @@ export function stateOf(cluster: string): string {
 /** unreachable reports whether what is known about a cluster is out of date. */
 export const unreachable = (cluster: string) => !['', 'ready', 'drained'].includes(stateOf(cluster))
 
+/** withMemberStates gives a service's clusters the states of the banners, which arrive in another response. */
+export function withMemberStates<T extends Service>(s: T): T {
+  const current = (p: Place): Place => {
+    const [{ unreachable: reported, ...rest }, state] = [p, stateOf(p.cluster)]
+    if (!reported || !state) return p
+    return state === 'suspect' || state === 'dead' ? { ...rest, unreachable: state } : { ...rest, outdated: true }
+  }
+  return s.places.some((p) => p.unreachable) ? { ...s, places: s.places.map(current) } : s
+}
+
 /** inkOf is a cluster's position in the palette, or -1 if the name is not a member's. */
 export const inkOf = (cluster: string) => members.value?.clusters.findIndex((m) => m.name === cluster) ?? -1
 
@@ -32,9 +41,10 @@ export const servicesOf = (cluster: string) => memberOf(cluster)?.services ?? 0
 
 export const severityOf = (state: string) => (state === 'ready' ? 'well' : ['suspect', 'drained', 'behind'].includes(state) ? 'degraded' : 'down')
 
-/** ClusterState shows the state of a cluster. The page's own data supplies it while the cluster is ready or unknown here. */
+/** ClusterState shows the state of a cluster. The page's own data can add a state such as "behind", but never contradicts the banners. */
 export function ClusterState({ name, otherwise }: { name: string; otherwise: string }) {
-  const state = ['', 'ready'].includes(stateOf(name)) ? stateName(otherwise) : stateOf(name)
+  const own = stateName(otherwise)
+  const state = stateOf(name) === 'ready' && !['suspect', 'dead'].includes(own) ? own : stateOf(name) || own
   const severity = severityOf(state)
   return <span class={'chip ' + severity}><span aria-hidden="true">{{ well: '●', degraded: '◐', down: '✕' }[severity]}</span> {known(state)}</span>
 }

@@ -3,9 +3,9 @@ import type { ComponentChildren } from 'preact'
 import type { Health } from './data'
 import type { Route } from './address'
 import { command } from './moment'
-import { address, go, route } from './route'
+import { address, choose, go, route } from './route'
 import { targeted } from './rows'
-import { known, t } from './text'
+import { known, t, type Key } from './text'
 
 // Small pieces that all pages use.
 
@@ -53,6 +53,20 @@ export function Command({ text: of, label }: { text: string; label?: string }) {
     </div>
   )
 }
+
+/** showsAll reports whether the user has asked for hidden rows. A filter searches them too. */
+export const showsAll = () => Boolean(route.value.query['all'] || route.value.query['q'])
+
+/** ShowAll counts what a view hides, and shows it on request. */
+export function ShowAll({ count, text }: { count: number; text: Key }) {
+  if (count === 0) return null
+  return <label class="all"><input type="checkbox" checked={showsAll()} disabled={!!route.value.query['q']} onChange={(e) => choose({ all: e.currentTarget.checked ? '1' : '' })} /> {t(text, { n: String(count) })}</label>
+}
+
+const envoyNames = new Map<string, Key>([['PassthroughCluster', 'otherAddresses'], ['BlackHoleCluster', 'blockedAddresses']])
+
+/** hostName replaces the names that metrics have for destinations without a service. */
+export const hostName = (name: string) => (envoyNames.has(name) ? t(envoyNames.get(name)!) : name)
 
 /** Empty says why there is nothing, and what to type. */
 export function Empty({ text, command }: { text: string; command?: string }) {

@@ -33,3 +33,9 @@ export function succeeded(c: Calls & { health?: Health; unreachable?: string }):
   if (all === 0 || (served === all && (c.health === 'stale' || c.unreachable))) return null
   return served / all
 }
+
+/** isTCP reports whether some calls are connections, which have no success rate. The ports are those of their service, if known. */
+export function isTCP(c: Calls & { protocol?: string }, ports: string[] = []): boolean {
+  if (c.protocol) return c.protocol === 'tcp'
+  return c.p50Ms === null && (Boolean(c.openConnections || c.bytesPerSecond) || (ports.length > 0 && ports.every((p) => /\/(tcp|tls)$/i.test(p))))
+}

@@ -11,6 +11,8 @@ export interface Shown<T> extends Column<T> {
   number?: boolean
   /** Left out where the screen is narrow. */
   minor?: boolean
+  /** Left out of a CSV file. */
+  picture?: boolean
 }
 
 interface Props<T> {
@@ -26,13 +28,15 @@ interface Props<T> {
   /** Where the address has its order, of a table that has no filter. */
   own?: string
   empty: ComponentChildren
+  /** Further controls beside the filter. */
+  tools?: ComponentChildren
 }
 
 const height = 41 // of a row, in pixels, as style.css has it
 const many = 150 // rows from which on only those on the screen are in the page
 
 /** Table shows rows. Filter and order are in the address. */
-export function Table<T extends object>({ name, rows, columns, id, text, saves = !!text, order = '', own = text && 'sort', empty }: Props<T>) {
+export function Table<T extends object>({ name, rows, columns, id, text, saves = !!text, order = '', own = text && 'sort', empty, tools }: Props<T>) {
   const { q = '' } = route.value.query
   const sort = (own && route.value.query[own]) || order
   // Ten thousand rows are put in order when they are others, not with each letter of a filter.
@@ -55,7 +59,7 @@ export function Table<T extends object>({ name, rows, columns, id, text, saves =
     addEventListener('resize', look)
     return () => { removeEventListener('scroll', look); removeEventListener('resize', look) }
   }, [list.length])
-  if (rows.length === 0) return <>{empty}</>
+  if (rows.length === 0) return <>{tools}{empty}</>
   const [first, last] = list.length > many ? at.value : [0, list.length]
   const turn = (key: string) => choose({ [own!]: sort === '-' + key ? key : '-' + key })
   return (
@@ -64,7 +68,8 @@ export function Table<T extends object>({ name, rows, columns, id, text, saves =
         <div class="tools">
           {text && <input type="search" id="filter" aria-label={t('filter')} placeholder={t('filterHint')} value={q} onInput={(e) => choose({ q: e.currentTarget.value })} />}
           <span class="count">{list.length === rows.length ? rows.length : `${list.length} / ${rows.length}`}</span>
-          <span class="save">{t('download')} <button type="button" onClick={() => save(name + '.csv', 'text/csv', csv(list, columns))}>CSV</button> <button type="button" onClick={() => save(name + '.json', 'application/json', JSON.stringify(list, null, 1))}>JSON</button></span>
+          {tools}
+          <span class="save">{t('download')} <button type="button" onClick={() => save(name + '.csv', 'text/csv', csv(list, columns.filter((c) => !c.picture)))}>CSV</button> <button type="button" onClick={() => save(name + '.json', 'application/json', JSON.stringify(list, null, 1))}>JSON</button></span>
         </div>
       )}
       {list.length === 0 ? <div class="empty"><p>{t('noneMatch')}</p><button type="button" onClick={() => choose({ q: '' })}>{t('unfiltered')}</button></div> : (

@@ -1,10 +1,17 @@
-import { signal } from '@preact/signals'
+import { computed, signal } from '@preact/signals'
 import type { Health } from './data'
 
 export type Theme = 'system' | 'light' | 'dark'
 
 const kept = localStorage.getItem('theme')
 export const theme = signal<Theme>(kept === 'light' || kept === 'dark' ? kept : 'system')
+
+const prefersDark = matchMedia('(prefers-color-scheme: dark)')
+const systemTheme = signal(prefersDark.matches ? 'dark' : 'light')
+prefersDark.addEventListener('change', (e) => { systemTheme.value = e.matches ? 'dark' : 'light' })
+
+/** scheme is the theme in effect. A canvas is drawn again when it changes. */
+export const scheme = computed(() => (theme.value === 'system' ? systemTheme.value : theme.value))
 
 export function colour(to: Theme) {
   localStorage.setItem('theme', to)

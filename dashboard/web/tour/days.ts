@@ -220,7 +220,7 @@ async function old(context: BrowserContext, origin: string) {
   })
   const wrong: string[] = []
   page.on('pageerror', (e) => wrong.push(e.message))
-  await page.goto(isthmus('demo', 'dashboard').replace('/#', '/map#'))
+  await page.goto(isthmus('demo', 'dashboard').replace('/#', '/map?all=1#'))
   await page.locator('tr', { has: page.getByRole('link', { name: 'west', exact: true }) }).first().waitFor()
   assert.deepEqual(wrong, [])
   await page.goto(origin + '/services')

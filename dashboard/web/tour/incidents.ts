@@ -1,4 +1,4 @@
-// Finds the six incidents that TestDashboardExplainsIncidents stages, as an on-call engineer would: from the start page, with at most
+// Finds the six incidents that TestDashboardExplainsIncidents stages, as an on-call engineer would: from the list of services, with at most
 // two clicks. With ISTHMUS_PICTURES it saves a screenshot of each in that directory.
 import assert from 'node:assert/strict'
 import { mkdirSync } from 'node:fs'
@@ -13,7 +13,7 @@ type Row = [table: string, ...cells: (string | RegExp)[]]
 
 interface Incident {
   name: string
-  /** The service to select on the start page. */
+  /** The service to select in the list. */
   service: string
   /** The deepest failing dependency, to select next, and what its notice says. */
   deepest?: { service: string; says: RegExp }
@@ -46,7 +46,7 @@ try {
   if (pictures) mkdirSync(pictures, { recursive: true })
   for (const incident of incidents) {
     try {
-      await page.goto(new URL(url).origin)
+      await page.goto(new URL(url).origin + '/services')
       await find(page, incident)
       seen(`${incident.name}: the service, the cluster and the cause are on screen`)
     } catch (e) {

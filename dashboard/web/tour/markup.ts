@@ -23,7 +23,7 @@ export async function markupStaysText(context: BrowserContext, origin: string, p
   }, markup)
   const shown: string[] = []
   for (const path of paths) {
-    await page.goto(`${origin}/${path}`)
+    await page.goto(`${origin}/${path === 'map' ? 'map?all=1' : path}`)
     await ready(page)
     if (path === 'map') await page.locator('.stage [role=option]', { hasText: markup }).first().waitFor({ state: 'attached' })
     assert.equal(await page.locator('[data-injected]').count(), 0, `${path} interprets HTML in a name`)

@@ -133,8 +133,14 @@ function ask(page: Page, path: string) {
 
 async function everyPage(ann: Page) {
   const links = await ann.locator('#app > nav a').evaluateAll((all) => all.map((a) => (a as HTMLAnchorElement).pathname))
-  assert.ok(links.length > 8, `the navigation has only ${links.join()}`)
-  for (const link of [...links, '/route/shop/reviews', '/services']) {
+  for (const link of links.splice(0)) {
+    await ann.goto(origin + link)
+    await ready(ann)
+    const tabs = await ann.locator('.tabs a').evaluateAll((all) => all.map((a) => (a as HTMLAnchorElement).pathname))
+    links.push(...(tabs.length > 0 ? tabs : [link]))
+  }
+  assert.ok(links.length > 16, `the navigation has only ${links.join()}`)
+  for (const link of [...links, '/route/shop/reviews', '/map?all=1', '/services?all=1']) {
     await ann.goto(origin + link)
     await ready(ann)
     assert.doesNotMatch(await ann.content(), /vault|payroll/, link)

@@ -12,7 +12,7 @@ import { markupStaysText } from './markup.ts'
 
 const pictures = process.env['ISTHMUS_PICTURES']
 
-const pages = ['services', 'service/shop/reviews', 'map', 'explain?from=storefront-1.shop&host=reviews.shop.svc.clusterset.local', 'whatif?if=cluster:north=gone', 'routes', 'route/shop/reviews?w=west=50,north=50', 'traces', 'tap', 'query?expression=sum+by+(destination_cluster)+(rate(istio_requests_total[1m]))', 'map?cluster=west', 'map?as=clusters', 'access/shop/ratings', 'access/shop/reviews', 'workloads', 'workload/shop/storefront-1', 'gateways', 'federation', 'events', 'trust', 'findings', 'proxies', 'changes', 'settings']
+const pages = ['overview', 'services', 'service/shop/reviews', 'map', 'explain?from=storefront-1.shop&host=reviews.shop.svc.clusterset.local', 'whatif?if=cluster:north=gone', 'routes', 'route/shop/reviews?w=west=50,north=50', 'traces', 'tap', 'query?expression=sum+by+(destination_cluster)+(rate(istio_requests_total[1m]))', 'map?cluster=west', 'map?as=clusters', 'map?as=matrix', 'access/shop/ratings', 'access/shop/reviews', 'workloads', 'workload/shop/storefront-1', 'gateways', 'federation', 'events', 'trust', 'findings', 'proxies', 'changes', 'settings']
 
 const browser = await launch()
 try {
@@ -40,7 +40,6 @@ try {
   } else {
     await numbers(page, origin)
     await graph(page, origin)
-    await paint(page, origin)
     await keyboard(page, origin)
     await calls(page, origin)
     wrong.splice(0) // the browser tells of each answer that is an error, and one was wanted
@@ -83,7 +82,7 @@ async function opens(page: Page, origin: string) {
     await page.goto(`${origin}/${path}`)
     await ready(page)
   }
-  await page.goto(origin + '/map')
+  await page.goto(origin + '/map?all=1')
   await page.getByRole('option', { name: /^shop\/reviews · west/ }).first().waitFor({ state: 'attached' }) // the layout worker has run
   seen(`${pages.length} pages have opened`)
 }
@@ -134,22 +133,9 @@ async function trace(page: Page, origin: string): Promise<string> {
   return new URL(page.url()).pathname.slice(1)
 }
 
-/** Pictures for docs/images, while the calls are fresh. */
-async function paint(page: Page, origin: string) {
-  if (!pictures) return
-  for (const [path, colorScheme] of [['services', 'light'], ['map', 'light'], ['explain?from=storefront-1.shop&host=reviews.shop.svc.clusterset.local', 'dark']] as const) {
-    await page.emulateMedia({ colorScheme })
-    await page.goto(`${origin}/${path}`)
-    await ready(page)
-    if (path === 'map') await page.locator('.stage canvas').waitFor()
-    await page.waitForTimeout(300) // the map is drawn after its tables
-    await page.screenshot({ path: `${pictures}/dashboard-${path.split('?')[0]}.png` })
-  }
-}
-
 /** All of it can be reached without a mouse, and an address that is loaded again gives the same. */
 async function keyboard(page: Page, origin: string) {
-  await page.goto(origin + '/')
+  await page.goto(origin + '/services')
   await ready(page)
   await page.keyboard.press('f')
   await page.keyboard.type('reviews')
@@ -161,7 +147,7 @@ async function keyboard(page: Page, origin: string) {
   await page.locator('tbody a').focus()
   await page.keyboard.press('Enter')
   await page.waitForURL('**/service/shop/reviews')
-  for (const [key, path] of [['m', 'map'], ['o', 'routes'], ['e', 'explain'], ['w', 'whatif'], ['r', 'traces'], ['l', 'tap'], ['q', 'query'], ['c', 'federation'], ['v', 'events'], ['t', 'trust'], ['f', 'findings'], ['p', 'proxies'], ['h', 'changes'], ['s', 'services']]) {
+  for (const [key, path] of [['m', 'map'], ['o', 'routes'], ['e', 'explain'], ['w', 'whatif'], ['r', 'traces'], ['l', 'tap'], ['q', 'query'], ['c', 'federation'], ['v', 'events'], ['t', 'trust'], ['f', 'findings'], ['p', 'proxies'], ['h', 'changes'], ['i', 'overview'], ['s', 'services']]) {
     await page.locator('h1').click()
     await page.keyboard.press('g')
     await page.keyboard.press(key!)
@@ -211,7 +197,7 @@ async function exports(page: Page, origin: string) {
   assert.equal(lines.length, list.length + 1)
   assert.ok(lines[0]!.startsWith('Service,Health,Request rate'), lines[0])
   seen(`${list.length} services were saved as JSON and as CSV`)
-  await page.goto(origin + '/map')
+  await page.goto(origin + '/map?all=1')
   await page.locator('.stage canvas').waitFor()
   await page.waitForTimeout(500) // the map is drawn after its tables
   const map = await drawn(page, page.locator('.map'))

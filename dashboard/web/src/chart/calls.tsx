@@ -1,7 +1,8 @@
 import { useMemo } from 'preact/hooks'
 import { useAsked } from '../asked'
+import { HistoryStart } from '../cursor'
 import type { Chart, Charts } from '../data'
-import { milliseconds, rate } from '../format'
+import { byteRate, milliseconds, rate } from '../format'
 import { Link } from '../parts'
 import { choose, route } from '../route'
 import { language, t, type Key } from '../text'
@@ -14,7 +15,8 @@ export const often = 10_000
 /** seldom is for longer ranges, whose steps are minutes or hours. */
 const seldom = 60_000
 
-const titles: Record<string, Key> = { rate: 'rate', errors: 'failures', denied: 'deniedRate', p50: 'half', p99: 'nearlyAll' }
+const titles: Record<string, Key> = { rate: 'rate', errors: 'failures', denied: 'deniedRate', bytes: 'byteRate', p50: 'half', p99: 'nearlyAll' }
+const tcpTitles: Record<string, Key> = { rate: 'closedConnections', errors: 'failedConnects' }
 
 const isLatency = (c: Chart) => c.name === 'p50' || c.name === 'p99'
 
@@ -31,10 +33,11 @@ export function CallCharts({ query, tcp }: { query: { namespace: string; name: s
   const who = t('cluster' in query ? 'anonymous' : 'nobody')
   const data = useMemo(() => told && named(told, who), [told, who])
   const l = language.value
-  const title = (c: Chart) => t(titles[c.name]!)
+  const title = (c: Chart) => t((tcp && tcpTitles[c.name]) || titles[c.name]!)
   return (
     <section>
       <h2>{t(since === '1h' ? 'lastHour' : 'callHistory')} <span class="quiet">{t('cluster' in query ? 'byCaller' : 'byCluster')}</span></h2>
+      {told && !told.spans && <HistoryStart ofMetrics />}
       {spans.length > 1 && <p><label>{t('since')} <select value={since} onChange={(e) => choose({ since: e.currentTarget.value })}>{spans.map((s) => <option key={s}>{s}</option>)}</select></label></p>}
       {[...new Set(data?.charts.flatMap((c) => c.warnings))].map((w) => <p class="quiet" key={w}>{w}</p>)}
       {failure && <p class="quiet" role="status">{failure.message || t('lostServer')}</p>}
@@ -43,7 +46,7 @@ export function CallCharts({ query, tcp }: { query: { namespace: string; name: s
           <div class="charts">{data.charts.map((c, i) => !(tcp && isLatency(c) && c.lines.length === 0) && (
             <figure key={c.name}>
               <figcaption><b>{title(c)}</b> <Link to={{ page: 'query', query: { expression: c.expression, since } }}>{t('askMore')}</Link></figcaption>
-              {c.lines.length ? <Plot data={data} which={i} name={c.name} title={`${'cluster' in query ? query.cluster : `${query.namespace}/${query.name}`} · ${title(c)}`} say={(v) => (isLatency(c) ? milliseconds(v, l) : rate(v, l))} /> : <p class="quiet">{t('noValues')}</p>}
+              {c.lines.length ? <Plot data={data} which={i} name={c.name} finest={c.name === 'bytes' ? 10 : 0.1} title={`${'cluster' in query ? query.cluster : `${query.namespace}/${query.name}`} · ${title(c)}`} say={(v) => (c.name === 'bytes' ? byteRate(v ?? undefined, l) : (isLatency(c) ? milliseconds : rate)(v, l))} /> : <p class="quiet">{t('noValues')}</p>}
             </figure>
           ))}</div>
           <Numbers data={data} name="calls" title={title} />

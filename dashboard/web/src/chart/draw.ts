@@ -10,16 +10,17 @@ export interface Traced { text: string; colour: string; dash: number[]; parts: P
 /** Frame is a chart as it stands on the page, in pixels from the corner of its axes. */
 export interface Frame { title: string; when: string; left: number; width: number; height: number; x: Mark[]; y: Mark[]; lines: Traced[] }
 
-const [top, below, row, edge] = [40, 34, 20, 20] // half of a time stands beside the last mark
+const [top, below, row, edge] = [58, 34, 20, 20] // half of a time stands beside the last mark
+const widestTitle = 640 // a narrow chart grows up to this for its title
 const letter = 7 // how wide one is, about
 
 /** drawChart puts together what stands on the page around a chart: title, axes, lines, and a legend with a row for each line. */
 export function drawChart(f: Frame, c: Pick<Colours, 'text' | 'quiet' | 'surface'>): Drawing {
-  const width = f.left + f.width + edge
+  const width = Math.max(f.left + f.width + edge, Math.min(widestTitle, 2 * edge + letter * (f.title.length + 2)))
   const on = (p: Point): Point => ({ x: p.x + f.left, y: p.y + top })
   const draw = (pen: Pen) => {
-    pen.text({ x: edge, y: 18 }, cut(f.title, (width - 2 * edge) / letter - f.when.length), 13, true, { colour: c.text }, undefined, 'start')
-    pen.text({ x: width - edge, y: 18 }, f.when, 12, false, { colour: c.quiet }, undefined, 'end')
+    pen.text({ x: edge, y: 18 }, cut(f.title, (width - 2 * edge) / letter), 13, true, { colour: c.text }, undefined, 'start')
+    pen.text({ x: edge, y: 36 }, f.when, 12, false, { colour: c.quiet }, undefined, 'start')
     const grid = { colour: c.quiet, width: 1, alpha: 0.3 }
     for (const { at, text } of f.x) {
       pen.line([on({ x: at, y: 0 }), on({ x: at, y: f.height })], grid)

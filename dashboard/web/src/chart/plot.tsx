@@ -7,13 +7,13 @@ import { inkOf, members } from '../members'
 import type { Drawing } from '../pen'
 import { Saves } from '../saves'
 import { language, t } from '../text'
-import { coloursOf, theme } from '../theme'
+import { coloursOf, scheme } from '../theme'
 import { drawChart, type Mark } from './draw'
-import { alone, at, parts, shown, stylesOf, times } from './series'
+import { alone, at, axisWidth, increments, parts, shown, stylesOf, times } from './series'
 
 /** Lines are told apart by a colour and by how they are dashed. */
 const dashes = [[], [8, 4], [2, 3], [12, 3, 2, 3], [4, 4], [16, 6]]
-const height = 170
+const height = 150
 
 interface Props {
   data: Charts
@@ -25,10 +25,12 @@ interface Props {
   say: (value: number | null) => string
   /** Lines that are drawn at most. */
   most?: number
+  /** The smallest difference that say can show. */
+  finest?: number
 }
 
 /** Plot draws the lines of a chart. Where nothing was counted there is a gap. Numbers shows the same as a table. */
-export function Plot({ data, which, title, name, say, most = 12 }: Props) {
+export function Plot({ data, which, title, name, say, most = 12, finest = 0 }: Props) {
   const box = useRef<HTMLDivElement>(null)
   const legend = useRef<HTMLUListElement>(null)
   const plot = useRef<uPlot | null>(null)
@@ -57,14 +59,14 @@ export function Plot({ data, which, title, name, say, most = 12 }: Props) {
     const mark = (axis: 'x' | 'y', text: (value: number) => string) => (_: uPlot, all: number[]) => (marks.current[axis] = all.map((at) => ({ at, text: text(at) }))).map((m) => m.text)
     const axis = { stroke: style.color, grid: { stroke: style.borderTopColor, width: 1 }, ticks: { show: false }, font: '12px system-ui, sans-serif' }
     plot.current = new uPlot({
-      width, height, legend: { show: false }, cursor: { y: false, sync: { key: 'time' }, drag: { x: false, y: false } },
-      scales: { x: { range: () => span.current }, y: { range: (_, least, greatest) => [Math.min(0, least ?? 0), greatest > 0 ? greatest * 1.08 : 1] } },
-      axes: [{ ...axis, size: 28, incrs: [1, 2, 5, 10, 15, 30, 60, 180, 360, 720, 1440, 2880, 10_080].map((minutes) => minutes * 60), values: mark('x', label) }, { ...axis, size: 62, values: mark('y', say) }],
+      width, height, padding: [8, 24, 0, 4], legend: { show: false }, cursor: { y: false, sync: { key: 'time' }, drag: { x: false, y: false } },
+      scales: { x: { range: () => span.current }, y: { range: (_, least, greatest) => [Math.min(0, least ?? 0), greatest > 0 ? Math.max(greatest * 1.08, 2 * finest) : 1] } },
+      axes: [{ ...axis, size: 28, space: 56, incrs: [1, 2, 5, 10, 15, 30, 60, 180, 360, 720, 1440, 2880, 10_080].map((minutes) => minutes * 60), values: mark('x', label) }, { ...axis, size: (_, labels) => axisWidth(labels), incrs: (_u, _i, _least, top) => increments(top, finest), values: mark('y', say) }],
       series: [{}, ...lines.map((l, i) => ({ label: l.name, stroke: inks[i]!, width: 2, dash: dash(i), points: { show: false, size: 5, filter: (u: uPlot, s: number) => alone(u.data[s]!) } }))],
       hooks: { setCursor: [(u) => point(u.cursor.idx ?? null)] },
     }, values, box.current)
     return () => plot.current?.destroy()
-  }, [width, lines.map((l) => l.name).join('\n'), styles.join(), language.value, theme.value, matchMedia('(prefers-color-scheme: dark)').matches])
+  }, [width, lines.map((l) => l.name).join('\n'), styles.join(), language.value, scheme.value])
   useEffect(() => plot.current?.setData(values), [data])
   const drawing = (): Drawing | null => {
     const u = plot.current

@@ -71,3 +71,12 @@ export function stylesOf(clusters: number[], members: number): number[] {
   let next = clusters.some((c) => c >= 0) || clusters.length === 1 ? members : 0
   return clusters.map((c) => (c >= 0 ? c : next++))
 }
+
+/** axisWidth is the room in pixels that the longest label of a value axis needs. */
+export const axisWidth = (labels: string[] | null): number => 14 + 7.5 * Math.max(3, ...(labels ?? []).map((l) => l.length))
+
+/** increments are the steps between marks that labels can tell apart. Large values have no decimals, and long times are whole seconds. */
+export function increments(top: number, finest: number): number[] {
+  const least = finest && (top >= 10_000 ? 1000 : top >= 10 ? 1 : finest)
+  return Array.from({ length: 30 }, (_, i) => [1, 2, 5].map((n) => Number(`${n}e${i - 12}`))).flat().filter((step) => step >= least)
+}

@@ -1,23 +1,13 @@
 import { Graph, layout } from '@dagrejs/dagre'
 import type { Point } from '../pen'
+import type { Frame, Placed } from './placed'
 import { portGap, routed } from './routing'
 import { box, destination } from './scene'
 
 // Positions of the service graph. Each cluster is a group; nodes without a cluster are outside all groups.
 
+export type { Frame, Placed }
 export interface Shape { nodes: { id: string; cluster: string }[]; edges: [from: string, to: string][] }
-
-/** Frame is a rectangle, by its centre. */
-export interface Frame extends Point { width: number; height: number }
-
-export interface Placed {
-  width: number
-  height: number
-  at: Map<string, Frame>
-  groups: Map<string, Frame>
-  /** The edges that were routed around nodes, by edgeKey, each with a free place for its label. */
-  routes: Map<string, { points: Point[]; label: Point }>
-}
 
 const gap = 12
 const label = { letter: 6, height: 2 } // edgesep adds the rest of its height
@@ -25,6 +15,8 @@ const label = { letter: 6, height: 2 } // edgesep adds the rest of its height
 const mostRouted = 120
 // Dagre stacks the groups, and more would not fit on a screen.
 const mostStacked = 12
+// A wider layout is scaled down noticeably in a window of 1440 pixels.
+const fullSize = 1500
 // A larger layout has no readable names when it is scaled to a screen.
 const legible = { width: 4000, height: 2200 }
 
@@ -33,7 +25,7 @@ export function place(shape: Shape): Placed {
   if (shape.edges.length === 0 || shape.edges.length > mostRouted || new Set(shape.nodes.map((n) => n.cluster)).size > mostStacked) return tiled(shape)
   try {
     const roomy = layered(shape, 16, 120)
-    const out = roomy.width > legible.width / 2 ? layered(shape, 7, 64) : roomy
+    const out = roomy.width > fullSize ? layered(shape, 7, 64) : roomy
     return out.width > legible.width || out.height > legible.height ? tiled(shape) : out
   } catch (error) {
     console.warn('the layered layout failed; using a grid', error)

@@ -86,8 +86,9 @@ function spot(pen: Pen, o: Spot, p: Point, scale: number, c: Colours, alpha: num
   if (o.height) {
     const size = 12 * scale
     pen.box(p, o.radius * 2 * scale, o.height * scale, fill, { ...ink, width: ink.width * Math.min(0.8, scale + (well ? 0 : 0.3)) })
-    if (size < 7.5) { // there is room for the name only
-      if (o.height * scale >= 10) pen.text(p, cut(titleOf(o), (o.radius * scale) / 2.5), 8, false, { colour: text, alpha })
+    if (size < 10) { // there is room for the name only
+      const font = Math.min(11, Math.max(8, o.height * scale - 8))
+      if (o.height * scale >= 10) pen.text(p, cut(titleOf(o), (3.3 * o.radius * scale) / font), font, false, { colour: text, alpha })
       return
     }
     pen.text({ x: p.x, y: p.y - (o.sub ? 7 * scale : 0) }, cut(titleOf(o), o.radius / 3.7), size, true, { colour: o.hidden ? quiet : text, alpha })

@@ -3,7 +3,7 @@ import { put, type Drawing, type Point } from '../pen'
 import { go } from '../route'
 import { Saves } from '../saves'
 import { language, t } from '../text'
-import { coloursOf, theme, type Colours } from '../theme'
+import { coloursOf, scheme, type Colours } from '../theme'
 import { paint } from './paint'
 import { finder, whole, zoomed, type Line, type Scene, type Spot, type View } from './scene'
 
@@ -16,8 +16,11 @@ interface Props {
   /** What is known of something that somebody points at. */
   about: (what: Spot | Line) => string
   notes: string[]
-  tall?: boolean
+  /** The size of a layout. The picture grows in height, so that only the window's width scales it down. */
+  tall?: { width: number; height: number }
 }
+
+const tallest = 1800 // pixels
 
 const keyOf = (o: Spot | Line) => ('road' in o ? o.road.from + ' → ' + o.road.to : o.id)
 
@@ -52,11 +55,11 @@ export function Picture({ make, of, say, about, notes, tall }: Props) {
     seen.observe(box)
     return () => seen.disconnect()
   }, [])
-  useEffect(() => { colours.current = null }, [scene, theme.value])
+  useEffect(() => { colours.current = null }, [scene, scheme.value])
   useEffect(() => {
     const drawn = drawing()
     if (canvas.current && drawn) put(drawn, canvas.current)
-  }, [scene, view, key, theme.value])
+  }, [scene, view, key, scheme.value])
   useEffect(() => {
     const turn = (e: WheelEvent) => {
       if (!e.ctrlKey && !e.metaKey) return // the page scrolls
@@ -90,7 +93,7 @@ export function Picture({ make, of, say, about, notes, tall }: Props) {
   }
   return (
     <figure class={tall ? 'map graph' : 'map'}>
-      <div class="stage" ref={stage}>
+      <div class="stage" ref={stage} style={tall && { minHeight: Math.min(tallest, tall.height * Math.min(1, size.width / tall.width)) + 'px' }}>
         <canvas ref={canvas} class={chosen && !('road' in chosen) && chosen.opens ? 'on' : ''} aria-hidden="true"
           onPointerDown={(e) => { if (now) drag.current = { at: { x: e.offsetX, y: e.offsetY }, view: now, moved: false } }} onPointerMove={move}
           onPointerUp={(e) => { if (!drag.current?.moved) open(under(e)); drag.current = null }} onPointerLeave={() => { drag.current = null; choose('') }} />

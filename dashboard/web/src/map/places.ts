@@ -48,7 +48,7 @@ export function rings(count: number, middle: Point, wide: number, high: number):
       const round = Math.PI * (3 * (x + y) - Math.sqrt((3 * x + y) * (x + 3 * y)))
       const fits = Math.min(count - points.length, Math.max(1, Math.floor(round / room)))
       for (let i = 0; i < fits; i++) {
-        const angle = (2 * Math.PI * i) / fits - Math.PI / 2
+        const angle = (2 * Math.PI * i) / fits - (fits === 2 ? Math.PI : Math.PI / 2) // two side by side, so that their edges' labels do not overlap
         points.push({ x: middle.x + x * Math.cos(angle), y: middle.y + y * Math.sin(angle) })
       }
     }

@@ -1,5 +1,5 @@
 import type { Point } from '../pen'
-import type { Frame, Placed } from './layout'
+import type { Frame, Placed } from './placed'
 import { box, edgeKey } from './scene'
 
 // Routes of the service graph's edges. Dagre's waypoints are free only within their own column, so an edge crosses each

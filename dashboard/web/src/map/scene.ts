@@ -107,7 +107,7 @@ export function zoomed(v: View, by: number, at: Point): View {
 
 /** whole shows all of a scene. */
 export function whole(s: Scene, width: number, height: number): View {
-  const scale = Math.min(1, width / s.width, height / s.height)
+  const scale = Math.min(s.groups.length > 0 ? 1.25 : 1, width / s.width, height / s.height)
   return { scale, x: (width - s.width * scale) / 2, y: (height - s.height * scale) / 2 }
 }
 

@@ -11,14 +11,16 @@ const reasons: Record<string, Key> = {
   'rate-limit': 'reasonRateLimit', plaintext: 'reasonPlaintext', handshake: 'reasonHandshake',
 }
 
+export const clientOf = (d: Denial) => [d.cluster, d.namespace, d.workload].filter(Boolean).join('/') || t('deniedClient')
+export const reasonOf = (d: Denial) => (reasons[d.reason] ? t(reasons[d.reason]!) : d.reason)
+
 /** DenialTable names the clients that a service denies, and the policies. It shows nothing without denials. */
 export function DenialTable({ of }: { of: Denial[] }) {
   if (of.length === 0) return null
   const columns: Shown<Denial>[] = [
-    { key: 'caller', title: t('caller'), value: (d) => [d.cluster, d.namespace, d.workload].filter(Boolean).join('/') || t('deniedClient'),
-      cell: (d) => <>{[d.cluster, d.namespace, d.workload].filter(Boolean).join('/') || t('deniedClient')} <span class="quiet">{d.principal}</span></> },
+    { key: 'caller', title: t('caller'), value: clientOf, cell: (d) => <>{clientOf(d)} <span class="quiet">{d.principal}</span></> },
     { key: 'at', title: t('deniedAt'), value: (d) => d.at || t('deniedGateway') },
-    { key: 'reason', title: t('deniedWhy'), value: (d) => (reasons[d.reason] ? t(reasons[d.reason]!) : d.reason) },
+    { key: 'reason', title: t('deniedWhy'), value: reasonOf },
     { key: 'policy', title: t('deniedBy'), value: (d) => d.policy.replaceAll(',', ', ') },
     { key: 'count', title: t('deniedCount'), number: true, value: (d) => d.count, cell: (d) => whole(d.count, language.value) },
   ]

@@ -6,7 +6,7 @@ import { Command } from '../parts'
 import { route } from '../route'
 import { Table, type Shown } from '../table'
 import { language, t } from '../text'
-import { Difference } from './route'
+import { Difference } from './difference'
 
 /** DraftPage shows what other weights would do, before anything is touched. */
 export function DraftPage({ weights, apply }: { weights: string; apply: (version: number) => Promise<void> }) {

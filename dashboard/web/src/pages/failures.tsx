@@ -1,21 +1,21 @@
 import type { Cause, Dependency, Detail, FailureCount } from '../data'
 import { milliseconds, unknown, whole } from '../format'
-import { Command, Link } from '../parts'
+import { Command, hostName, Link } from '../parts'
 import { Table, type Shown } from '../table'
 import { known, language, t } from '../text'
 
 /** inWords falls back to the server's English for a reason that this page does not know. */
-function inWords(c: Cause): string {
+export function inWords(c: Cause): string {
   const key = 'cause' + c.reason
   return known(key) === key ? c.text : known(key)
 }
 
-const causeOf = (d: Dependency) => (d.denied > d.errors ? t('deepestDenied') : d.errors ? inWords(d.cause) : '')
+export const causeOf = (d: Dependency) => (d.denied > d.errors ? t('deepestDenied') : d.errors ? inWords(d.cause) : '')
 const idOf = (d: Dependency) => JSON.stringify([d.client, d.namespace, d.name, d.cluster])
 const failed = (d: Dependency) => d.errors + d.denied
 
 function Called({ of: d }: { of: Dependency }) {
-  if (!d.namespace) return <span>{d.name}</span>
+  if (!d.namespace) return <span>{hostName(d.name)}</span>
   return <Link to={{ page: 'service', namespace: d.namespace, name: d.name }}><span class="quiet">{d.namespace}/</span>{d.name}</Link>
 }
 

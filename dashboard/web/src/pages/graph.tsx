@@ -1,5 +1,6 @@
 import { useEffect, useMemo, useRef, useState } from 'preact/hooks'
 import type { Route } from '../address'
+import { tidied } from '../clutter'
 import type { Node, Pages } from '../data'
 import { self } from '../feed'
 import { rate, whole } from '../format'
@@ -8,11 +9,11 @@ import type { Placed, Shape } from '../map/layout'
 import { drawable, Picture } from '../map/picture'
 import { box, sceneOf, type Line, type Spot } from '../map/scene'
 import { ClusterState, inkOf, members, servicesOf, severityOf, stateOf, unreachable } from '../members'
-import { Chip, Command, Empty, Link } from '../parts'
+import { Chip, Command, Empty, hostName, Link, ShowAll, showsAll } from '../parts'
 import { shell } from '../rows'
 import { Table, type Shown } from '../table'
 import { known, language, t, type Key } from '../text'
-import { about, Calls, more, nameOf, onLine } from './map'
+import { about, Calls, more, nameOf, onLine } from './edges'
 import { worstFirst } from './services'
 import { hasLoad, loadText, sessionColumns } from './sessions'
 
@@ -20,7 +21,9 @@ import { hasLoad, loadText, sessionColumns } from './sessions'
 export interface Selection { cluster: string; namespace: string; service: string; hops: string }
 
 /** ServiceGraph shows the services of all clusters and the requests between them. */
-export function ServiceGraph({ data, of }: { data: Pages['graph']; of: Selection }) {
+export function ServiceGraph({ data: all, of }: { data: Pages['graph']; of: Selection }) {
+  const tidy = useMemo(() => tidied(all, of.service), [all, of.service])
+  const data = showsAll() ? all : tidy
   const l = language.value
   const columns: Shown<Node>[] = [
     { key: 'name', title: t('service'), value: (n) => nameOf(n.id), cell: (n) => {
@@ -36,7 +39,8 @@ export function ServiceGraph({ data, of }: { data: Pages['graph']; of: Selection
   if (data.nodes.length === 0) return <Empty text={t('noCallsHere')} command={commandOf(of)} />
   return (
     <>
-      {drawable ? <Drawn data={data} of={of} /> : <p class="quiet">{t('noPicture')}</p>}
+      <ShowAll count={all.nodes.length - tidy.nodes.length} text="showNodes" />
+      {drawable ? <Drawn key={showsAll()} data={data} all={all} of={of} /> : <p class="quiet">{t('noPicture')}</p>}
       <Table name="services" rows={data.nodes} columns={columns} id={(n) => n.id} order="health" text={(n) => [nameOf(n.id), t(n.health)].join(' ')} empty={null} />
       <h2>{t('calls')}</h2>
       <Calls roads={data.roads} />
@@ -58,7 +62,7 @@ const redacted = '(hidden)'
 
 /** hidden reports whether a node stands for workloads that are not named to this cluster or user. */
 const hidden = (n: Node) => n.kind === 'clients' || n.name === redacted || (n.kind === 'unidentified' && n.cluster !== self.value)
-const labelOf = (n: Node) => n.name || t(n.kind === 'clients' ? 'clientsNode' : hidden(n) ? 'otherClients' : 'anonymous')
+const labelOf = (n: Node) => hostName(n.name) || t(n.kind === 'clients' ? 'clientsNode' : hidden(n) ? 'otherClients' : 'anonymous')
 
 function noteOf(n: Node): string {
   const notes: Partial<Record<Node['kind'], Key>> = { clients: 'namesHidden', unserved: 'nobody', external: 'outside' }
@@ -102,7 +106,8 @@ function groupsOf(data: Pages['graph'], placed: Placed, of: Selection): Spot[] {
   })
 }
 
-function Drawn({ data, of }: { data: Pages['graph']; of: Selection }) {
+/** Drawn draws data, which is a part of all. */
+function Drawn({ data, all, of }: { data: Pages['graph']; all: Pages['graph']; of: Selection }) {
   const [placed, put] = useState<Placed | null>(null)
   const worker = useRef<Worker | null>(null)
   const shape = useRef<Shape | null>(null)
@@ -119,10 +124,10 @@ function Drawn({ data, of }: { data: Pages['graph']; of: Selection }) {
   const version = useMemo(() => ({}), [data, placed, members.value, self.value])
   if (!placed) return <figure class="map graph"><div class="stage" /></figure>
   // A graph that is cut or narrowed to a cluster or a service may omit a service's other clusters.
-  const only = stranded(of.cluster || of.service || data.beyond ? [] : data.nodes, dead)
+  const only = stranded(of.cluster || of.service || data.beyond ? [] : all.nodes, dead)
   const make = () => ({
-    ...sceneOf(placed.width, placed.height, data.nodes.flatMap((n) => spotOf(n, placed, of.service, only.has(n.id))), data.roads, placed.routes), groups: groupsOf(data, placed, of),
+    ...sceneOf(placed.width, placed.height, data.nodes.flatMap((n) => spotOf(n, placed, of.service, only.has(n.id))), data.roads, placed.routes), groups: groupsOf(all, placed, of),
   })
   const notes = [...more(data.rest), ...(data.beyond ? [t('moreNodes', { n: whole(data.beyond, language.value) })] : [])]
-  return <Picture tall of={version} make={make} say={(l) => (unreachable(l.road.from.split('/')[0]!) ? '?' : onLine(l))} about={(what: Spot | Line) => ('told' in what && what.told) || about(what)} notes={notes} />
+  return <Picture tall={placed} of={version} make={make} say={(l) => (unreachable(l.road.from.split('/')[0]!) ? '?' : onLine(l))} about={(what: Spot | Line) => ('told' in what && what.told) || about(what)} notes={notes} />
 }

@@ -8,6 +8,7 @@ import { choose, route } from '../route'
 import { Table, type Shown } from '../table'
 import { language, t } from '../text'
 import { formatWeights, parseWeights, sums, together, type Weights } from '../weights'
+import { Difference } from './difference'
 import { DraftPage } from './draft'
 import { Shares } from './shares'
 
@@ -105,10 +106,4 @@ function History({ data, undo }: { data: Pages['route']; undo: (to: number) => v
 
 function Diff({ of }: { of: Kept }) {
   return of.diff ? <Difference text={of.diff} /> : <span class="quiet"> {t('oldest')}</span>
-}
-
-/** Difference shows a unified diff: its signs say what colours do. */
-export function Difference({ text }: { text: string }) {
-  const lines = text.split('\n').filter((line) => line && !/^(diff |--- |\+\+\+ )/.test(line))
-  return <pre class="diff" tabIndex={0}>{lines.map((line, i) => <span key={i} class={line.startsWith('+') ? 'more' : line.startsWith('-') ? 'less' : ''}>{line + '\n'}</span>)}</pre>
 }

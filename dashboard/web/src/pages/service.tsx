@@ -1,10 +1,11 @@
 import { CallCharts } from '../chart/calls'
 import type { Caller, Detail, Place } from '../data'
 import { duration, moment, whole } from '../format'
-import { ClusterState, stateOf, unreachable } from '../members'
+import { ClusterState, stateOf, unreachable, withMemberStates } from '../members'
 import { seconds } from '../moment'
 import { Chip, Command, Link } from '../parts'
 import { route } from '../route'
+import { isTCP } from '../states'
 import { Table, type Shown } from '../table'
 import { language, t } from '../text'
 import { DenialTable } from './denials'
@@ -13,15 +14,16 @@ import { ServiceChanges } from './servicechanges'
 import { callColumns, routingText, worstFirst } from './services'
 import { Shares } from './shares'
 
-export function ServicePage({ data: s }: { data: Detail }) {
+export function ServicePage({ data }: { data: Detail }) {
+  const s = withMemberStates(data)
   const l = language.value
-  const tcp = s.callers.length > 0 && s.callers.every((c) => c.protocol === 'tcp')
+  const tcp = s.callers.length > 0 ? s.callers.every((c) => isTCP(c)) : isTCP(s, s.ports)
   const places: Shown<Place>[] = [
     { key: 'cluster', title: t('cluster'), value: (p) => p.cluster },
     { key: 'health', title: t('health'), value: (p) => worstFirst(p.health), cell: (p) => <>{p.unreachable ? <ClusterState name={p.cluster} otherwise={p.unreachable} /> : <Chip health={p.health} />}{stateOf(p.cluster) === 'drained' && <> <ClusterState name={p.cluster} otherwise="" /></>}{p.downSince && <> {t('sinceThen', { time: moment(p.downSince, l) })}</>}
       {p.unreachable && p.routing && <> {t('unreachableExporter', { age: duration(p.ageSeconds, l), routing: t(routingText[p.routing]) })}</>}</> },
     { key: 'ready', title: t('running'), number: true, value: (p) => p.healthy, cell: (p) => `${p.unreachable ? '?' : whole(p.healthy, l)} / ${whole(p.total, l)}` },
-    ...callColumns(s.places),
+    ...callColumns(s.places, () => tcp),
     { key: 'localities', title: t('localities'), minor: true, value: (p) => Object.entries(p.localities).map(([zone, n]) => `${zone.replace(/^\/(?=.)/, '')} (${p.unreachable ? '?' : n})`).join(', ') },
   ]
   if (seconds(route.value.query['at']) === null) { // how old it was earlier nobody remembers
@@ -34,7 +36,7 @@ export function ServicePage({ data: s }: { data: Detail }) {
     ...callColumns(s.callers),
     { key: 'attempts', title: t('attempts'), number: true, minor: true, value: (c) => c.attempts, cell: (c) => whole(c.attempts, l) },
     { key: 'received', title: t('received'), number: true, minor: true, value: (c) => c.received, cell: (c) => whole(c.received, l) },
-    { key: 'lost', title: t('lost'), number: true, value: (c) => c.lost, cell: (c) => <span class={c.lost ? 'bad' : ''}>{whole(c.lost, l)}</span> },
+    { key: 'lost', title: t('lost'), number: true, minor: true, value: (c) => c.lost, cell: (c) => whole(c.lost, l) },
     { key: 'mtls', title: t('mtls'), minor: true, value: (c) => c.mtls === null ? null : t(c.mtls ? 'yes' : 'no') },
   ]
   return (
@@ -48,14 +50,14 @@ export function ServicePage({ data: s }: { data: Detail }) {
       <DeepestFailures of={s.dependencies} />
       <FailureTable of={s} />
       <DenialTable of={s.denials} />
+      <CallCharts query={{ namespace: s.namespace, name: s.name }} tcp={tcp} />
       <h2>{t('clusters')}</h2>
       <Table name="clusters" rows={s.places} columns={places} id={(p) => p.cluster} order="cluster" empty={<p class="quiet">{t('nobody')}</p>} />
       <DependencyTable of={s} />
       {s.namespace && <ServiceChanges namespace={s.namespace} name={s.name} />}
       {s.namespace && <Shares namespace={s.namespace} name={s.name} />}
-      <CallCharts query={{ namespace: s.namespace, name: s.name }} tcp={tcp} />
       <h2>{t('callers')}</h2>
-      <Table name="callers" rows={s.callers} columns={callers.filter((c) => !tcp || c.key !== 'attempts')} id={(c) => JSON.stringify([c.cluster, c.namespace, c.workload, c.to, c.server, c.protocol, c.principal])} order="caller" empty={<p class="quiet">{t('callsNone')}</p>} />
+      <Table name="callers" rows={s.callers} columns={callers.filter((c) => !tcp || !['attempts', 'received', 'lost'].includes(c.key))} id={(c) => JSON.stringify([c.cluster, c.namespace, c.workload, c.to, c.server, c.protocol, c.principal])} order="caller" empty={<p class="quiet">{t('callsNone')}</p>} />
       <Command text={`isthmus edges ${s.name} -n ${s.namespace}`} />
     </>
   )

@@ -1,8 +1,11 @@
+import { useMemo } from 'preact/hooks'
+import { Sparkline, useTrends } from '../chart/sparkline'
+import { tidiedServices } from '../clutter'
 import type { Calls, Health, Pages, Place, Service } from '../data'
 import { milliseconds, percent, rate, whole } from '../format'
-import { ClusterState, stateOf } from '../members'
-import { Chip, Command, Empty, Link } from '../parts'
-import { inDeadCluster, onlyInDeadClusters, succeeded } from '../states'
+import { ClusterState, members, stateOf, withMemberStates } from '../members'
+import { Chip, Command, Empty, Link, ShowAll, showsAll } from '../parts'
+import { inDeadCluster, isTCP, onlyInDeadClusters, succeeded } from '../states'
 import { Table, type Shown } from '../table'
 import { language, t } from '../text'
 import { denied } from './denials'
@@ -11,12 +14,18 @@ import { sessionColumns } from './sessions'
 const severity: Health[] = ['down', 'failing', 'denying', 'degraded', 'stale', 'unknown', 'well', 'idle']
 export const worstFirst = (h: Health) => severity.indexOf(h)
 
-/** callColumns are those of anything that is called. */
-export function callColumns<T extends Calls>(rows: T[]): Shown<T>[] {
+/** callColumns are those of anything that is called. TCP has failed connects in place of a success rate. */
+export function callColumns<T extends Calls>(rows: T[], tcp: (row: T) => boolean = isTCP): Shown<T>[] {
   const l = language.value
+  const [success, failed] = [(r: T) => (tcp(r) ? null : succeeded(r)), (r: T) => (tcp(r) ? r.errors : null)]
+  const onlyTCP = rows.length > 0 && rows.every(tcp)
+  const outcomes: (Shown<T> | false)[] = [
+    !onlyTCP && { key: 'success', title: t('success'), number: true, value: success, cell: (r) => <span class={!tcp(r) && (r.errors || r.interrupted || denied(r)) ? 'bad' : ''}>{percent(success(r), l)}</span> },
+    (onlyTCP || rows.some(failed)) && { key: 'failed', title: t('failedConnects'), number: true, minor: !onlyTCP, value: failed, cell: (r) => <span class={failed(r) ? 'bad' : ''}>{whole(failed(r), l)}</span> },
+  ]
   return [
-    { key: 'rate', title: t('rate'), number: true, value: (r) => r.rps, cell: (r) => rate(r.rps, l) },
-    { key: 'success', title: t('success'), number: true, value: succeeded, cell: (r) => <span class={r.errors || r.interrupted || denied(r) ? 'bad' : ''}>{percent(succeeded(r), l)}</span> },
+    { key: 'rate', title: t(onlyTCP ? 'closedConnections' : 'rate'), number: true, value: (r) => r.rps, cell: (r) => rate(r.rps, l) },
+    ...outcomes.filter((c) => c !== false),
     { key: 'denied', title: t('deniedCalls'), number: true, value: (r) => r.requests === null ? null : denied(r), cell: (r) => <span class={denied(r) ? 'bad' : ''}>{whole(r.requests === null ? null : denied(r), l)}</span> },
     ...sessionColumns(rows, [
       { key: 'p50', title: t('p50'), number: true, minor: true, value: (r) => r.p50Ms, cell: (r) => milliseconds(r.p50Ms, l) },
@@ -26,17 +35,22 @@ export function callColumns<T extends Calls>(rows: T[]): Shown<T>[] {
 }
 
 export function Services({ data }: { data: Pages['services'] }) {
+  const all = showsAll()
+  const tidied = useMemo(() => tidiedServices(data.items), [data])
+  const rows = useMemo(() => (all ? data.items : tidied).map(withMemberStates), [tidied, all, members.value])
+  const trends = useTrends(data.items.length)
   const columns: Shown<Service>[] = [
     { key: 'name', title: t('service'), value: (s) => s.namespace + '/' + s.name, cell: (s) => s.namespace
       ? <Link to={{ page: 'service', namespace: s.namespace, name: s.name }}><span class="quiet">{s.namespace}/</span>{s.name}</Link> : s.host },
     { key: 'health', title: t('health'), value: (s) => worstFirst(onlyInDeadClusters(s) ? 'down' : s.health),
       cell: (s) => (s.health === 'stale' && onlyInDeadClusters(s) ? <ClusterState name="" otherwise="dead" /> : <Chip health={s.health} />) },
-    ...callColumns(data.items),
+    ...callColumns(rows, (s) => isTCP(s, s.ports)),
+    ...(trends ? [{ key: 'trend', title: t('trend'), minor: true, picture: true, value: () => null, cell: (s: Service) => <Sparkline values={trends.get(s.namespace + '/' + s.name)} health={s.health} /> }] : []),
     { key: 'where', title: t('where'), minor: true, value: (s) => s.places.map((p) => p.cluster).join(' '), cell: (s) => <Places of={s} /> },
   ]
   return (
     <>
-      <Table name="services" rows={data.items} columns={columns} id={(s) => s.host} order="health"
+      <Table name="services" rows={rows} columns={columns} id={(s) => s.host} order="health" tools={<ShowAll count={data.items.length - tidied.length} text="showServices" />}
         text={(s) => [s.namespace, s.name, s.host, t(s.health), ...s.places.map((p) => p.unreachable ? `${p.cluster} ${t(p.unreachable)}` : p.cluster)].join(' ')}
         empty={<Empty text={t('noServices')} command="isthmus apply -f service.yaml" />} />
       <Command text="isthmus stat service" />

@@ -1,6 +1,7 @@
+import { isSystem } from '../clutter'
 import type { Described, GatewayServer, GatewaySummary, WorkloadSummary } from '../inspection'
 import { Live } from '../live'
-import { Empty, Link } from '../parts'
+import { Empty, Link, ShowAll, showsAll } from '../parts'
 import { route } from '../route'
 import { Table, type Shown } from '../table'
 import { t, type Key } from '../text'
@@ -37,6 +38,7 @@ function ServiceLinks({ of: w }: { of: WorkloadSummary }) {
 
 function Workloads({ items }: { items: WorkloadSummary[] }) {
   const id = (w: WorkloadSummary) => `${w.namespace}/${w.name}`
+  const hidden = (w: WorkloadSummary) => isSystem(w) && w.ready && !w.findings
   const columns: Shown<WorkloadSummary>[] = [
     { key: 'name', title: t('name'), value: id, cell: (w) => <Link to={{ page: 'workload', namespace: w.namespace, name: w.name }}>{id(w)}</Link> },
     { key: 'kind', title: t('kind'), minor: true, value: platform },
@@ -50,7 +52,7 @@ function Workloads({ items }: { items: WorkloadSummary[] }) {
   return (
     <>
       <p class="quiet">{t('ownObjects')}</p>
-      <Table name="workloads" rows={items} columns={columns} id={id} order="name"
+      <Table name="workloads" rows={showsAll() ? items : items.filter((w) => !hidden(w))} columns={columns} id={id} order="name" tools={<ShowAll count={items.filter(hidden).length} text="showWorkloads" />}
         text={(w) => [id(w), w.workload, platform(w), w.serviceAccount, w.address, ...w.services].join(' ')} empty={<Empty text={t('noWorkloads')} />} />
     </>
   )

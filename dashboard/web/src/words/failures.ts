@@ -1,7 +1,7 @@
 // The keys that start with "cause" end in a reason of controlplane/internal/diagnosis.
 export const en = {
   failuresTitle: 'Failed in the last minute', failureCause: 'Cause', failureStatus: 'Status', failureFlags: 'Response flags', failureBackend: 'Routed to', failureClient: 'Client cluster',
-  failuresUnreported: 'Another cluster reports causes only for the present, and only if it has an ObserverGrant for this cluster and is newer than 0.4.0.',
+  failuresUnreported: 'Another cluster reports causes only for the present, and only if it has an ObserverGrant for this cluster, and runs a recent release.',
   outboundTitle: 'Outbound calls', outboundNote: 'Calls in the last minute. A failing call is followed by the failing calls of the service that it reaches.',
   deepestFailure: 'Deepest failing dependency:', deepestIn: 'in {cluster}', deepestDenied: 'the mesh denied the calls',
   causeDC: 'the client gave up', causeUT: 'the route\'s timeout expired', causeUO: 'the connection pool is full', causeUH: 'no healthy endpoint',
@@ -15,7 +15,7 @@ export const en = {
 
 export const zh: Record<keyof typeof en, string> = {
   failuresTitle: '最近一分钟失败的调用', failureCause: '原因', failureStatus: '状态码', failureFlags: '响应标志', failureBackend: '路由目标', failureClient: '客户端集群',
-  failuresUnreported: '其他集群只报告当前的失败原因，且需要其版本高于 0.4.0，并为本集群配置了 ObserverGrant。',
+  failuresUnreported: '其他集群只报告当前的失败原因，且需要其运行较新的版本，并为本集群配置了 ObserverGrant。',
   outboundTitle: '出站调用', outboundNote: '最近一分钟的调用。每个失败的调用之后，列出其目标服务自身失败的调用。',
   deepestFailure: '最深层的故障依赖：', deepestIn: '位于 {cluster}', deepestDenied: '调用被网格拒绝',
   causeDC: '客户端放弃了请求', causeUT: '路由超时', causeUO: '连接池已满', causeUH: '没有健康的端点',

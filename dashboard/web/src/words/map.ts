@@ -1,6 +1,6 @@
 export const en = {
   openSessions: 'Open', byteRate: 'Bytes/s', interrupted: 'Interrupted', openCount: '{n} open', edgeInterrupted: 'Sessions cut by the mesh: {n}.',
-  allNamespaces: 'All namespaces', focus: 'Focus', noFocus: 'All services', clientsNode: 'clients', otherClients: 'other clients', namesHidden: 'names hidden', hiddenNode: 'hidden', hiddenServices: '{n} hidden',
+  allNamespaces: 'All namespaces', focus: 'Focus', noFocus: 'All services', clientsNode: 'clients', otherClients: 'other clients', namesHidden: 'names hidden', hiddenNode: 'hidden', hiddenServices: '{n} not exported',
   deniedOnEdge: '{n} denied', edgeDenied: '{n} denied by a policy.', edgeRateLimited: '{n} rate-limited.', edgeMtlsFailed: '{n} failed mTLS.',
   onlyHere: 'only here',
   whyRedacted: 'Workloads in namespaces that you may not see.',
@@ -18,7 +18,7 @@ export const en = {
 
 export const zh: Record<keyof typeof en, string> = {
   openSessions: '当前连接', byteRate: '字节/秒', interrupted: '被中断', openCount: '{n} 个连接', edgeInterrupted: '被网格中断的会话：{n}。',
-  allNamespaces: '所有命名空间', focus: '聚焦', noFocus: '所有服务', clientsNode: '客户端', otherClients: '其他客户端', namesHidden: '名称已隐藏', hiddenNode: '已隐藏', hiddenServices: '{n} 个已隐藏',
+  allNamespaces: '所有命名空间', focus: '聚焦', noFocus: '所有服务', clientsNode: '客户端', otherClients: '其他客户端', namesHidden: '名称已隐藏', hiddenNode: '已隐藏', hiddenServices: '{n} 个未导出',
   deniedOnEdge: '拒绝 {n}', edgeDenied: '{n} 次被策略拒绝。', edgeRateLimited: '{n} 次被限流。', edgeMtlsFailed: '{n} 次 mTLS 失败。',
   onlyHere: '仅在此集群',
   whyRedacted: '位于您无权查看的命名空间中的工作负载。',
