@@ -246,6 +246,9 @@ func (s *story) cost(rows meter.Rows) []string {
 		line := fmt.Sprintf("    %-10s %5d requests, %d failed", service.Name, row.Requests, row.Errors)
 		if homes := s.homes(service); len(homes) == 1 && homes[0] == west {
 			line += ", because it runs only in west"
+		} else if row.Errors > row.Requests/100 {
+			// A sidecar that is short of CPU accepts too slowly. Each HTTP/1.1 request that times out then adds a connection to its queue.
+			line += "; on a busy machine, clients time out. For the causes, run isthmus stat service " + service.Name + " -n shop --why"
 		}
 		lines = append(lines, line)
 	}

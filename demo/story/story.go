@@ -111,7 +111,9 @@ func (s *story) acts(ctx context.Context) int {
 	}
 	if s.hasCanary() {
 		tell("A canary moves from west to north", "Services, reviews", s.canary)
-		tell("West fails and recovers", "Map", s.loss)
+		tell("West fails and recovers", "Overview", s.loss)
+		tell("The shop opens to visitors", "Map", s.open)
+		tell("The root CA is replaced under load", "Federation, Trust", s.rotate)
 	}
 	if ctx.Err() == nil {
 		s.screen.Say(s.next()...)

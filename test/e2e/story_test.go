@@ -120,7 +120,7 @@ func TestStory(t *testing.T) {
 	s.await(t, 4*time.Minute, "2. Every exported service")
 	// payroll is called by nobody in the story, so each request that its row shows is the stranger's.
 	const strangers = 137
-	for _, wait := range []string{"3. A canary", "4. West fails", "Try this next"} {
+	for _, wait := range []string{"3. A canary", "4. West fails", "6. The root CA", "Try this next"} {
 		s.await(t, 3*time.Minute, wait)
 		if wait != "3. A canary" {
 			continue
@@ -145,6 +145,8 @@ func TestStory(t *testing.T) {
 		"seen from outside":                    `(?m)^  - west: \d+ sidecars stopped reporting$`,
 		"its return":                           `west is back: restarted in \d`,
 		"what was not lost":                    `(?m)^    inventory +\d+ requests, \d+ failed$`,
+		"a visit through the ingress gateway":  `(?m)^  a visit passes through .*east/storefront.*west/ledger`,
+		"the rotation":                         `(?m)^  every cluster and proxy has the new root CA after \d+ s; \d+ of [1-9]\d* requests failed$`,
 		"what had to be":                       `(?m)^    ledger +\d+ requests, [1-9]\d* failed, because it runs only in west$`,
 	} {
 		if !regexp.MustCompile(want).MatchString(text) {
@@ -159,6 +161,13 @@ func TestStory(t *testing.T) {
 	}
 	if strings.Contains(text, "\n  ! ") {
 		t.Error("an act failed")
+	}
+	traced := regexp.MustCompile(`the trace ([0-9a-f]{32}) `).FindStringSubmatch(text)
+	if traced == nil {
+		t.Fatal("the story names no trace")
+	}
+	if r := run(t, "", "--dir", s.dir, "--cluster", "east", "trace", "get", traced[1]); strings.Count(r.stdout, ".svc.") < 6 {
+		t.Errorf("the trace has fewer than six spans:\n%s%s", r.stdout, r.stderr)
 	}
 	pasted(t, text)
 	if err := s.cmd.Process.Signal(syscall.SIGINT); err != nil {
