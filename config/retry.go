@@ -20,7 +20,7 @@ var retryFields = []field{
 	{path: "spec.http.retries.perTryTimeout", standard: "timeout", producer: allow, note: "Importing clusters clamp it to 25 ms–1 min.", test: "translate testdata/rules.txtar"},
 	{path: "spec.http.retries.retryOn", standard: "connect-failure,refused-stream,unavailable,cancelled",
 		ours: "any list also covers requests that reached no application, and `reset` for GET, HEAD, OPTIONS and TRACE", producer: allow,
-		note: "A built-in retry budget limits retries of error responses to 20% of the requests of the last 10 s, with a minimum of 20 retries. Retries of failed connections do not count against it.", test: "translate TestRetriesOfAnswers"},
+		note: "A built-in [retry budget](failover.md#retry-budget) limits retries of error responses.", test: "translate TestRetriesOfAnswers"},
 	{path: "spec.http.retries.retryRemoteLocalities", standard: "false", ours: "true: a request moves to the next zone or cluster after two failed attempts (one with `attempts: 1`, three with `attempts: 3`, four with 12 or more)", producer: leave,
 		note: "`false` keeps retries in the locality of the first attempt.", test: "rule/resilience TestWhereRetriesGo"},
 	{path: "spec.http.retries.retryIgnorePreviousHosts", standard: "true", producer: allow, note: "`false` allows a retry on the endpoint that failed.", test: "rule/resilience TestWhereRetriesGo"},
