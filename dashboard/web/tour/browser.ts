@@ -20,4 +20,6 @@ export async function visitor(browser: Browser, options: BrowserContextOptions =
 }
 
 /** ready waits until a page shows what it is about. */
-export const ready = (page: Page) => page.locator('main table, main form, main .empty, main pre').first().waitFor()
+export const ready = (page: Page) => page.locator('main table, main form, main .empty, main pre').first().waitFor().catch(async (cause: unknown) => {
+  throw new Error(`${page.url()} is not ready, and shows:\n${await page.locator('body').innerText()}`, { cause })
+})

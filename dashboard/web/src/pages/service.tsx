@@ -39,6 +39,14 @@ export function ServicePage({ data }: { data: Detail }) {
     { key: 'lost', title: t('lost'), number: true, minor: true, value: (c) => c.lost, cell: (c) => whole(c.lost, l) },
     { key: 'mtls', title: t('mtls'), minor: true, value: (c) => c.mtls === null ? null : t(c.mtls ? 'yes' : 'no') },
   ]
+  // A cluster that is down is a cause, and causes come before the charts.
+  const lacksCluster = s.places.some((p) => p.unreachable || p.health === 'down')
+  const clusters = (
+    <>
+      <h2>{t('clusters')}</h2>
+      <Table name="clusters" rows={s.places} columns={places} id={(p) => p.cluster} order="cluster" empty={<p class="quiet">{t('nobody')}</p>} />
+    </>
+  )
   return (
     <>
       <p class="facts">
@@ -50,9 +58,9 @@ export function ServicePage({ data }: { data: Detail }) {
       <DeepestFailures of={s.dependencies} />
       <FailureTable of={s} />
       <DenialTable of={s.denials} />
+      {lacksCluster && clusters}
       <CallCharts query={{ namespace: s.namespace, name: s.name }} tcp={tcp} />
-      <h2>{t('clusters')}</h2>
-      <Table name="clusters" rows={s.places} columns={places} id={(p) => p.cluster} order="cluster" empty={<p class="quiet">{t('nobody')}</p>} />
+      {!lacksCluster && clusters}
       <DependencyTable of={s} />
       {s.namespace && <ServiceChanges namespace={s.namespace} name={s.name} />}
       {s.namespace && <Shares namespace={s.namespace} name={s.name} />}
