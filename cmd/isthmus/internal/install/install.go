@@ -24,6 +24,7 @@ import (
 	"isthmus.dev/isthmus/internal/hint"
 	"isthmus.dev/isthmus/internal/installation"
 	"isthmus.dev/isthmus/internal/output"
+	"isthmus.dev/isthmus/internal/several"
 	"isthmus.dev/isthmus/internal/version"
 )
 
@@ -387,8 +388,12 @@ func (doc installedDoc) names() []string {
 // counted says how many objects became what.
 func (doc installedDoc) counted() string {
 	count := map[string]int{}
+	var kept []string
 	for _, o := range doc.Objects {
 		count[o.Outcome]++
+		if o.Outcome == "kept" {
+			kept = append(kept, o.Object)
+		}
 	}
 	text := fmt.Sprintf("%d objects: %d created, %d configured, %d unchanged", len(doc.Objects), count["created"], count["configured"], count["unchanged"])
 	for _, outcome := range []string{"deleted", "rejected"} {
@@ -396,8 +401,8 @@ func (doc installedDoc) counted() string {
 			text += fmt.Sprintf(", %d %s", n, outcome)
 		}
 	}
-	if n := count["kept"]; n > 0 {
-		text += fmt.Sprintf(", %d not managed by Isthmus and left unchanged", n)
+	if len(kept) > 0 {
+		text += fmt.Sprintf(", %d not managed by Isthmus and left unchanged (%s)", len(kept), several.Of(kept, 2))
 	}
 	return text
 }

@@ -145,7 +145,9 @@ func TestInstall(t *testing.T) {
 	if !strings.Contains(errs, "nobody gives addresses") || len(p.applied) != 2 || !strings.Contains(p.applied[1], "replicas: 3") {
 		t.Errorf("it says %q and applies %d", errs, len(p.applied))
 	}
-	if out, _, _ := p.in(t, "install"); out != "the control plane is ready; 2 objects: 1 created, 0 configured, 0 unchanged, 1 not managed by Isthmus and left unchanged\n" {
+	const summary = "the control plane is ready; 2 objects: 1 created, 0 configured, 0 unchanged, " +
+		"1 not managed by Isthmus and left unchanged (CustomResourceDefinition sidecars.networking.istio.io)\n"
+	if out, _, _ := p.in(t, "install"); out != summary {
 		t.Errorf("for people: %q", out)
 	}
 
