@@ -21,7 +21,7 @@ const (
 	meshWindow = 2 << 20
 	// WideWindow replaces meshWindow for the responses that a sidecar gets. Half of it is Linux's default limit for a TCP sender.
 	WideWindow = 8 << 20
-	// wideStreams is MeshStreams for WideWindow.
+	// wideStreams is MeshStreams for WideWindow. Servers keep meshWindow for uploads, because a client may open MeshStreams.
 	wideStreams = 120
 	// applicationWindow suits Envoy's default of 1,024 streams. It is also the largest request body that is retried.
 	applicationWindow = 1 << 20

@@ -71,7 +71,7 @@ func LimitsOf(kind mesh.ProxyKind, descriptors uint64) Limits {
 }
 
 // ingressHeap is how much memory an ingress gateway takes before it accepts no further connection, in bytes. Envoy counts none by HTTP/3 among its
-// connections, and each takes some 42 kB (docs/design/routing.md#connection-limits): there is room for as many as by TCP, beside those.
+// connections, and each takes some 42 kB (docs/reference/http.md#http3): there is room for as many as by TCP, beside those.
 const ingressHeap = 8 << 30
 
 // heapLimit lowers ingressHeap to fit a memory limit, which is 0 if there is none. The rest is for the agent, Envoy's code and

@@ -1,4 +1,4 @@
-// Package ondemand loads a host into a sidecar when its workload first uses it, and drops it when it has been idle.
+// Package ondemand loads a host into a sidecar when its workload first uses it, and keeps it while it is idle.
 //
 // A DNS query is the usual trigger. A connection to a mesh address without a listener is the other: Envoy hands it to the agent,
 // which loads the host and hands it back (splice.go). The set of hosts (hosts.go) reads no clock and opens no socket; [Loader]
