@@ -62,7 +62,10 @@ func newStandIn(t *testing.T, name, address string) *standIn {
 		t.Fatal(err)
 	}
 	go func() { _ = s.server.Serve(listener) }()
-	t.Cleanup(func() { s.server.Close() })
+	t.Cleanup(func() {
+		_ = s.server.Close()
+		_ = listener.Close() // Serve may not have started, and the next subtest binds the same address
+	})
 	return s
 }
 
