@@ -29,7 +29,10 @@ func serveAt(t *testing.T, ip string, server *http.Server) {
 		t.Fatal(err)
 	}
 	go func() { _ = server.Serve(listener) }()
-	t.Cleanup(func() { _ = server.Close() })
+	t.Cleanup(func() {
+		_ = server.Close()
+		_ = listener.Close() // Serve may not have started
+	})
 }
 
 // retriesAtRule is a VirtualService that sets retries for the path /rule only.
