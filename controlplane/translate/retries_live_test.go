@@ -24,7 +24,12 @@ func closing(arrivals *atomic.Int32) *http.Server {
 }
 
 func serveAt(t *testing.T, ip string, server *http.Server) {
-	listener, err := net.Listen("tcp", fmt.Sprintf("%s:%d", ip, httpPort))
+	serveOn(t, fmt.Sprintf("%s:%d", ip, httpPort), server)
+}
+
+// serveOn frees the address when the test ends, so that the next subtest can bind it.
+func serveOn(t *testing.T, address string, server *http.Server) {
+	listener, err := net.Listen("tcp", address)
 	if err != nil {
 		t.Fatal(err)
 	}

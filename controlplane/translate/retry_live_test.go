@@ -3,7 +3,6 @@ package translate_test
 import (
 	"encoding/json"
 	"fmt"
-	"net"
 	"net/http"
 	"os"
 	"path/filepath"
@@ -57,15 +56,7 @@ func newStandIn(t *testing.T, name, address string) *standIn {
 		}
 		_ = json.NewEncoder(w).Encode(answer{Instance: name})
 	})
-	listener, err := net.Listen("tcp", address)
-	if err != nil {
-		t.Fatal(err)
-	}
-	go func() { _ = s.server.Serve(listener) }()
-	t.Cleanup(func() {
-		_ = s.server.Close()
-		_ = listener.Close() // Serve may not have started, and the next subtest binds the same address
-	})
+	serveOn(t, address, s.server)
 	return s
 }
 
