@@ -2,6 +2,7 @@ package machines
 
 import (
 	"fmt"
+	"regexp"
 	"strings"
 	"testing"
 )
@@ -73,9 +74,11 @@ func (l captureLab) apply(t *testing.T, objects ...string) {
 // failsCleanly checks that a command fails with a message, and leaves the machine and the cluster's workloads as they were.
 func (l captureLab) failsCleanly(t *testing.T, m *Machine, command, want string) {
 	t.Helper()
-	// A running sidecar writes its cache and journal whenever its configuration changes.
-	const steadyState = "(" + networkState + `) | grep -v 'xds\.'`
-	state := func() string { return m.Run(t, steadyState) + l.cp.Run(t, "isthmus get workloadentry -A -o name") }
+	// A running sidecar creates and removes these two files by itself.
+	transient := regexp.MustCompile(`(?m)^.*/xds\.(journal|cache\.new)\n`)
+	state := func() string {
+		return transient.ReplaceAllString(m.Run(t, networkState), "") + l.cp.Run(t, "isthmus get workloadentry -A -o name")
+	}
 	before := state()
 	if result := m.Try(command); result.Code == 0 || !strings.Contains(result.Stderr, want) {
 		t.Errorf("%s: got %s\nwant an error with %q", command, result, want)
