@@ -15,6 +15,8 @@ export GOFLAGS := -trimpath -buildvcs=false -gcflags=all=-dwarf=false
 export CGO_ENABLED := 0
 # go.mod names the one Go that builds, tests and releases everything. Any other Go downloads it as a module.
 export GOTOOLCHAIN := go$(shell sed -n 's/^go //p' go.mod)
+# The gofmt on PATH is that of the installed Go, and releases align tables differently.
+GOFMT = "$$(go env GOROOT)/bin/gofmt"
 
 VERSION := $(shell hack/version.sh 2>/dev/null || echo dev)
 COMMIT := $(shell git rev-parse HEAD 2>/dev/null)
@@ -281,7 +283,7 @@ verify-gen:
 
 .PHONY: fmt
 fmt: ## format Go code and .proto files
-	gofmt -w $$(git ls-files -co --exclude-standard '*.go')
+	$(GOFMT) -w $$(git ls-files -co --exclude-standard '*.go')
 	@hack/tools.sh buf
 	.tools/buf format -w
 
@@ -292,7 +294,7 @@ vet:
 .PHONY: lint
 lint: ## check formatting, staticcheck, and the size and import rules
 	@hack/tools.sh staticcheck
-	@unformatted=$$(gofmt -l $$(git ls-files -co --exclude-standard '*.go')); [ -z "$$unformatted" ] || { \
+	@unformatted=$$($(GOFMT) -l $$(git ls-files -co --exclude-standard '*.go')); [ -z "$$unformatted" ] || { \
 		echo "lint: error: not formatted: $$unformatted" >&2; echo 'lint: hint: run make fmt' >&2; exit 1; }
 	.tools/staticcheck ./...
 	go test ./internal/archtest

@@ -83,7 +83,7 @@ func readCharts(ctx context.Context, c clients, a ask) (any, error) {
 	step := max(chartStep, (span / (chartSpan / chartStep)).Truncate(chartStep))
 	window := model.Duration(max(time.Minute, step))
 	end := a.end().Truncate(chartStep) // so that values stay where they are from one look to the next
-	if q.Has("all") { // the overview must not lag behind its list of problems
+	if q.Has("all") {                  // the overview must not lag behind its list of problems
 		end = a.end().Truncate(seldom["charts"])
 	}
 	var out view.Charts

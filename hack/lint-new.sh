@@ -65,7 +65,7 @@ added "$vetted_since" '*.ts' '*.tsx' '*.mts' '*.cts' >"$work/typescript"
 xargs -r hack/web.sh --lint <"$work/typescript" >&2 || status=1
 
 added "$vetted_since" '*.go' >"$work/vetted"
-xargs -r gofmt -l <"$work/vetted" | sed 's/$/: not formatted; run make fmt/' >>"$work/findings"
+xargs -r "$(go env GOROOT)/bin/gofmt" -l <"$work/vetted" | sed 's/$/: not formatted; run make fmt/' >>"$work/findings"
 if ! $quick; then
 	hack/tools.sh staticcheck
 	analyze "$work/vetted" go vet

@@ -111,7 +111,9 @@ func (f *federation) client(m *membership.Membership) joinrpc.MembershipClient {
 	d := &tunnel.Dialer{Trust: m.Trust, Verifier: m.Verifier, Certificate: certificate(m),
 		Connect: func(ctx context.Context, _ netip.AddrPort) (net.Conn, error) { return f.dial(ctx, "") }}
 	conn, err := grpc.NewClient("passthrough:///east", grpc.WithTransportCredentials(insecure.NewCredentials()),
-		grpc.WithContextDialer(func(ctx context.Context, _ string) (net.Conn, error) { return d.Dial(ctx, f.east.Roster().Current().Authority().Name, mesh.ALPNSync) }))
+		grpc.WithContextDialer(func(ctx context.Context, _ string) (net.Conn, error) {
+			return d.Dial(ctx, f.east.Roster().Current().Authority().Name, mesh.ALPNSync)
+		}))
 	must(f.t, err)
 	f.t.Cleanup(func() { conn.Close() })
 	return joinrpc.NewMembershipClient(conn)

@@ -16,8 +16,8 @@ import (
 	"slices"
 	"strings"
 
-	"isthmus.dev/isthmus/internal/nftip"
 	"isthmus.dev/isthmus/internal/ipstack"
+	"isthmus.dev/isthmus/internal/nftip"
 	"isthmus.dev/isthmus/mesh"
 )
 

@@ -25,7 +25,9 @@ func TestTrafficInSystemdSandbox(t *testing.T) {
 	captureLab{cp: cp}.apply(t, string(objects))
 	cp.Run(t, `isthmus workload add --name client --user nobody
 		isthmus workload add --name web-1 --user www-data --service web --port http:8080 --port tcp:8081 --port tcp-echo:8082`)
-	client := func(check string) string { return "sudo -u nobody /opt/client.sh " + check + " web.shop.svc.cluster.local" }
+	client := func(check string) string {
+		return "sudo -u nobody /opt/client.sh " + check + " web.shop.svc.cluster.local"
+	}
 	cp.Await(t, client("ready"))
 
 	for _, check := range []string{"retries", "lua", "reset", "slow-readers"} {

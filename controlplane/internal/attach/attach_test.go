@@ -84,11 +84,11 @@ func TestListeners(t *testing.T) {
 		"{name: a, port: 81, protocol: HTTP, hostname: a.test}, {name: b, port: 81, protocol: HTTP, hostname: a.test}": "served HostnameConflict HostnameConflict",
 		"{name: a, port: 81, protocol: HTTP}, {name: b, port: 81, protocol: TLS, tls: {mode: Passthrough}}":            "served ProtocolConflict ProtocolConflict",
 		"{name: a, port: 80, protocol: UDP}, {name: b, port: 80, protocol: HTTP, hostname: a.test}":                    "served UnsupportedProtocol served",
-		"{name: a, port: 15021, protocol: HTTP}":                                                                       "served PortUnavailable",
-		"{name: a, port: 443, protocol: HTTPS, tls: {certificateRefs: [{name: missing}]}}":                             "served InvalidCertificateRef",
-		"{name: a, port: 443, protocol: HTTPS, tls: {certificateRefs: [{kind: ConfigMap, name: a}]}}":                  "served InvalidCertificateRef",
-		"{name: a, port: 443, protocol: HTTPS}":                                                                        "served InvalidCertificateRef",
-		"{name: a, port: 81, protocol: HTTP, allowedRoutes: {kinds: [{kind: TLSRoute}, {kind: HTTPRoute}]}}":           "served servedInvalidRouteKinds",
+		"{name: a, port: 15021, protocol: HTTP}":                                                             "served PortUnavailable",
+		"{name: a, port: 443, protocol: HTTPS, tls: {certificateRefs: [{name: missing}]}}":                   "served InvalidCertificateRef",
+		"{name: a, port: 443, protocol: HTTPS, tls: {certificateRefs: [{kind: ConfigMap, name: a}]}}":        "served InvalidCertificateRef",
+		"{name: a, port: 443, protocol: HTTPS}":                                                              "served InvalidCertificateRef",
+		"{name: a, port: 81, protocol: HTTP, allowedRoutes: {kinds: [{kind: TLSRoute}, {kind: HTTPRoute}]}}": "served servedInvalidRouteKinds",
 	} {
 		s := apply(t, shop(t), gateway(good+more)).Snapshot()
 		if got := listeners(s); got != want || !strings.Contains(codes(s), mesh.CodeListener) {

@@ -20,8 +20,8 @@ var counterparts = map[string]string{
 	"global.proxy.clusterDomain":                              "clusterDomain",
 	"env.ISTIO_DUAL_STACK":                                    "dualStack",
 	"meshConfig.defaultConfig.proxyMetadata.ISTIO_DUAL_STACK": "dualStack",
-	"cni.enabled":     "cni.enabled",
-	"cni.cniNetnsDir": "cni.netnsDir",
+	"cni.enabled":                                             "cni.enabled",
+	"cni.cniNetnsDir":                                         "cni.netnsDir",
 }
 
 // istioDefaults are the defaults that are not empty, of the values that are not harmless.
