@@ -138,22 +138,42 @@ func newProgram(t *testing.T, c *meshtest.Cluster) *program {
 // check verifies that the program has another certificate than at the last check, which is good by the roots that it was given.
 func (p *program) check(when string) {
 	p.t.Helper()
+	p.awaitOneRoot(when)
 	svid, err := p.source.GetX509SVID()
 	if err != nil {
 		p.t.Fatal(err)
 	}
-	roots, err := p.source.GetX509BundleForTrustDomain(svid.ID.TrustDomain())
-	if err != nil {
-		p.t.Fatal(err)
-	}
-	if _, _, err := x509svid.Verify(svid.Certificates, p.source); err != nil || len(roots.X509Authorities()) != 1 {
-		p.t.Errorf("%s: the program's certificate, with %d roots: %v", when, len(roots.X509Authorities()), err)
+	if _, _, err := x509svid.Verify(svid.Certificates, p.source); err != nil {
+		p.t.Errorf("%s: the program's certificate: %v", when, err)
 	}
 	if p.last != nil && p.last.Certificates[0].Equal(svid.Certificates[0]) {
 		p.t.Errorf("%s: the program has the certificate from before", when)
 	}
 	p.last = svid
 	p.t.Logf("%s: the program is %s, %q, by a chain of %d", when, svid.ID, svid.Certificates[0].Subject, len(svid.Certificates))
+}
+
+// awaitOneRoot waits because the authority does not: it may end a rotation before the Workload API has sent the new bundle.
+func (p *program) awaitOneRoot(when string) {
+	p.t.Helper()
+	ctx, cancel := context.WithTimeout(p.t.Context(), meshtest.Patience)
+	defer cancel()
+	for {
+		svid, err := p.source.GetX509SVID()
+		if err != nil {
+			p.t.Fatal(err)
+		}
+		roots, err := p.source.GetX509BundleForTrustDomain(svid.ID.TrustDomain())
+		if err != nil {
+			p.t.Fatal(err)
+		}
+		if len(roots.X509Authorities()) == 1 {
+			return
+		}
+		if err := p.source.WaitUntilUpdated(ctx); err != nil {
+			p.t.Fatalf("%s: the program has %d roots: %v", when, len(roots.X509Authorities()), err)
+		}
+	}
 }
 
 // runSidecar runs the proxy of a workload until the test ends.
