@@ -4,7 +4,6 @@ package checks
 
 import (
 	"os"
-	"path/filepath"
 	"testing"
 )
 
@@ -25,10 +24,12 @@ metadata: {name: web, namespace: shop}
 spec: {selector: {app: web}, ports: [{name: http, port: 8080}, {name: other, port: 8081}, {name: tcp, port: 8082}]}
 `
 
-// sandboxFile reads a file of the same test for the systemd units.
+// sandboxFiles are shared with the same test for the systemd units.
+const sandboxFiles = "test/machines/testdata/sandbox/"
+
 func sandboxFile(t *testing.T, name string) string {
 	t.Helper()
-	text, err := os.ReadFile(filepath.Join("..", "..", "..", "test", "machines", "testdata", "sandbox", name))
+	text, err := os.ReadFile(inRepository(t, sandboxFiles+name))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -43,7 +44,7 @@ func TestTrafficInRestrictedPod(t *testing.T) {
 	c.apply(t, "shop", sandboxShop)
 	t.Cleanup(func() { c.kubectl(t, "delete", "namespace", "shop") })
 	c.diagnoseOnFailure(t)
-	c.apply(t, "shop", sandboxFile(t, "mesh.yaml"))
+	c.kubectl(t, "apply", "-f", inRepository(t, sandboxFiles+"mesh.yaml"))
 	c.apply(t, "shop", restrictedProgram, "PROGRAM", "web", "COMMAND", quote(t, sandboxFile(t, "server.sh")))
 	c.apply(t, "shop", restrictedProgram, "PROGRAM", "client", "COMMAND", "sleep infinity")
 	c.kubectl(t, "-n", "shop", "wait", "--for=condition=Available", "--timeout", patience.String(), "deployment/web", "deployment/client")

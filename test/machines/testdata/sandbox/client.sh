@@ -25,8 +25,8 @@ lua)
 	expect 'requests with the header from Lua' "$(curl -sS -m 10 "http://$host:8080/?[1-500]" | grep -cx marked)" 500
 	;;
 reset)
-	# curl exits with 56 after a reset, and with 52 after a close.
-	expect 'the result of a reset connection' "$(curl -s -m 10 -w '%{exitcode}' "http://$host:8081/")" 56
+	# Gopher sends one line that is not HTTP. curl exits with 56 after a reset, and with 0 after a close.
+	expect 'the result of a reset connection' "$(curl -s -m 10 -w '%{exitcode}' "gopher://$host:8081/1hello")" 56
 	;;
 slow-readers)
 	# Each download must still be running when its time is up, which is exit code 28.

@@ -27,7 +27,7 @@ metadata: {name: mark, namespace: shop}
 spec:
   configPatches:
   - applyTo: HTTP_FILTER
-    match: {context: SIDECAR_INBOUND}
+    match: {context: SIDECAR_INBOUND, listener: {portNumber: 8080}}
     patch:
       operation: INSERT_FIRST
       value:

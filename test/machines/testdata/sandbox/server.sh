@@ -15,8 +15,8 @@ http {
     location /flaky { if ($fails) { return 503; } return 200; }
     location /large { root .; }
   }
-  server { listen 8081; reset_timedout_connection on; return 444; }
 }
 END
+socat TCP-LISTEN:8081,fork,linger=0,shut-close 'SYSTEM:read line' &
 socat TCP-LISTEN:8082,fork PIPE &
 exec nginx -e stderr -p "$PWD" -c nginx.conf
