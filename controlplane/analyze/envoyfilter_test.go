@@ -39,3 +39,21 @@ func TestEnvoyFilterFindings(t *testing.T) {
 		}
 	}
 }
+
+func TestEnvoyFilterReportsOnlyThePortsThatItCloses(t *testing.T) {
+	guard := func(port string) string {
+		filter := object("EnvoyFilter", "shop", "f", "{workloadSelector: {labels: {app: web}}, configPatches: [{applyTo: HTTP_FILTER, "+
+			"match: {context: SIDECAR_INBOUND, listener: {portNumber: "+port+"}}, patch: {operation: INSERT_FIRST, value: {name: opa, "+
+			"typed_config: {'@type': type.googleapis.com/envoy.extensions.filters.http.ext_authz.v3.ExtAuthz, "+
+			"grpc_service: {google_grpc: {target_uri: '127.0.0.1:9191', stat_prefix: opa}}}}}}]}")
+		return service("shop", "web", "app: web", "{name: http, port: 80, targetPort: 8080}, {name: other, port: 70, targetPort: 7000}") +
+			strings.Replace(filter, "/v1\n", "/v1alpha3\n", 1)
+	}
+	closes := []string{"info ISM0226 f"}
+	inFiles(t, []check{
+		{"every port", guard("0"), closes, "70 of shop/web"},
+		{"the Service's port", guard("70"), closes, "70 of shop/web"},
+		{"the application's port", guard("7000"), closes, "70 of shop/web"},
+		{"another port", guard("8080"), nil, ""},
+	})
+}

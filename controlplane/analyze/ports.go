@@ -9,6 +9,7 @@ import (
 	rbacv3 "github.com/envoyproxy/go-control-plane/envoy/config/rbac/v3"
 	"google.golang.org/protobuf/proto"
 
+	"isthmus.dev/isthmus/internal/envoyfilter"
 	"isthmus.dev/isthmus/mesh"
 	"isthmus.dev/isthmus/rule"
 )
@@ -19,6 +20,8 @@ type portSummary struct {
 	// tcpOnly are the workloads that have ports, but none that carries HTTP. someHTTP is set if any workload has such a port.
 	tcpOnly  []*mesh.Workload
 	someHTTP bool
+	// leads has the pairs of a Service's port and the workload's.
+	leads map[[2]uint32]bool
 }
 
 // portSet has descriptions of ports, sorted, by the number at which the workload listens; 0 if that is unknown.
@@ -61,7 +64,7 @@ func (z *Analyzer) portsOf(w *mesh.Workload) (out []workloadPort) {
 
 func (z *Analyzer) portSummary(s *selection) *portSummary {
 	return s.ports.get(func() *portSummary {
-		sum, seen := &portSummary{tcp: portSet{}, detected: portSet{}}, map[workloadPort]bool{}
+		sum, seen := &portSummary{tcp: portSet{}, detected: portSet{}, leads: map[[2]uint32]bool{}}, map[workloadPort]bool{}
 		for _, w := range s.workloads {
 			ports := z.portsOf(w)
 			if slices.ContainsFunc(ports, func(p workloadPort) bool { return p.CarriesHTTP() }) {
@@ -70,6 +73,7 @@ func (z *Analyzer) portSummary(s *selection) *portSummary {
 				sum.tcpOnly = append(sum.tcpOnly, w)
 			}
 			for _, p := range ports {
+				sum.leads[[2]uint32{p.Number, p.target}] = true
 				if !p.CarriesTCP() || seen[p] {
 					continue
 				}
@@ -211,9 +215,14 @@ func copiesClaims(policy *rule.Access) bool {
 	return slices.ContainsFunc(policy.Issuers, func(i rule.Issuer) bool { return i.SetsHeaders })
 }
 
-// needsHTTP finds the undeclared ports that claims in headers or rate limits close to other protocols.
+// needsHTTP finds the undeclared ports that claims in headers, rate limits or HTTP filters close to other protocols.
 func (a *analysis) needsHTTP(policy *rule.Access, s *selection) {
-	ports := a.portSummary(s).detected.list(func(uint32) bool { return true })
+	sum := a.portSummary(s)
+	ports := sum.detected.list(func(number uint32) bool {
+		return policy.Extension == nil || slices.ContainsFunc(policy.Extension.Filters, func(f envoyfilter.Filter) bool {
+			return f.Sidecars && f.Guards() && (f.Port == 0 || f.Port == number || sum.leads[[2]uint32{f.Port, number}])
+		})
+	})
 	a.closedToTCP(policy, ports, "connections that are not HTTP are denied, because they could skip the policy or forge headers")
 }
 

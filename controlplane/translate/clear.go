@@ -51,13 +51,13 @@ func (in *inbound) plaintext(p *appPort) *choice {
 // plaintextOpaque adds the filter chains for a port's plaintext connections that are not HTTP.
 func (in *inbound) plaintextOpaque(p *appPort) *choice {
 	at, name := in.at(p.number), p.name(mesh.TCP)+"clear"
-	inspects, admits := p.inspects(in.guard, at), admitsPlaintext(in.guard, at)
+	inspects, admits := in.inspects(p), admitsPlaintext(in.guard, at)
 	if inspects || admits {
 		in.listener.ListenerFiltersTimeout = duration(in.guard.Protocols.DetectionTimeout())
 	}
 	to := in.withPolicies(p.number, name, func(name string, g rule.Guard) *choice {
 		c := &listenerv3.FilterChain{Name: name}
-		if admits && !(inspects && httpGuardAt(in.guard, at).closes) {
+		if admits && !(inspects && in.httpGuard(p).closes) {
 			c.Filters = in.plaintextTCP(g, mesh.InboundStatName(p.number), p.name(mesh.TCP), atServer(p.asked(mesh.TCP)).unnamed())
 		}
 		return in.chain(c)

@@ -14,6 +14,7 @@ import (
 	networkv3 "github.com/envoyproxy/go-control-plane/envoy/extensions/matching/common_inputs/network/v3"
 
 	"isthmus.dev/isthmus/controlplane/internal/edgeproxy"
+	"isthmus.dev/isthmus/internal/envoyfilter"
 	"isthmus.dev/isthmus/mesh"
 	"isthmus.dev/isthmus/mesh/traffic"
 	"isthmus.dev/isthmus/rule"
@@ -36,10 +37,13 @@ type httpGuard struct {
 	closes bool
 }
 
-func httpGuardAt(g rule.Guard, at place) httpGuard {
+func (in *inbound) httpGuard(p *appPort) httpGuard {
 	var out httpGuard
-	for _, a := range g.Said {
-		if len(a.Limits) > 0 || slices.ContainsFunc(a.Issuers, func(i rule.Issuer) bool { return i.SetsHeaders }) || a.Extension.Guards(false) {
+	at := in.at(p.number)
+	for _, a := range in.guard.Said {
+		// An EnvoyFilter that denies instead does so on every port.
+		filters := a.Extension.Guards(false) && (a.Effect != "" || slices.ContainsFunc(in.extensions(p).Filters(), envoyfilter.Filter.Guards))
+		if filters || len(a.Limits) > 0 || slices.ContainsFunc(a.Issuers, func(i rule.Issuer) bool { return i.SetsHeaders }) {
 			return httpGuard{applies: true, waits: true, closes: true}
 		}
 		for i := range a.Rules {
@@ -66,8 +70,8 @@ func (h httpGuard) timeout(settings rule.Protocols) time.Duration {
 }
 
 // inspects reports whether the port's opaque connections go through an internal listener.
-func (p *appPort) inspects(g rule.Guard, at place) bool {
-	return p.detects && !p.declares(mesh.TCP) && !g.Protocols.NoDetection && (httpGuardAt(g, at).applies || p.hidesTokens(g))
+func (in *inbound) inspects(p *appPort) bool {
+	return p.detects && !p.declares(mesh.TCP) && !in.guard.Protocols.NoDetection && (in.httpGuard(p).applies || p.hidesTokens(in.guard))
 }
 
 // hidesTokens reports whether ordinary requests, whose JWTs must be verified, arrive as opaque connections. Neither edge proxies
@@ -140,7 +144,7 @@ func (in *inbound) addInside(port uint32, l *listenerv3.Listener) {
 // inspectPort adds the internal listener of a Service's port.
 func (in *inbound) inspectPort(p *appPort, c callers) {
 	at := in.at(p.number)
-	guard, host := httpGuardAt(in.guard, at), mesh.Host(ofDetectedService)
+	guard, host := in.httpGuard(p), mesh.Host(ofDetectedService)
 	guard.applies = true // if only to tokens
 	m := in.plaintextManager(p, inspected(askedFor(mesh.HTTP, host)), InsideName(p.number))
 	m.ForwardClientCertDetails = hcmv3.HttpConnectionManager_ALWAYS_FORWARD_ONLY

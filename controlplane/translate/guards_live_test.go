@@ -117,6 +117,41 @@ func TestNoOpeningPassesAnHTTPGuard(t *testing.T) {
 	}
 }
 
+func TestEnvoyFilterClosesOnlyThePortsThatItGuards(t *testing.T) {
+	parallel(t)
+	const served, closed = "HTTP/1.1 200 OK", "closed"
+	for name, c := range map[string]struct {
+		port                 int
+		lua                  string
+		undeclared, unlisted string
+	}{
+		"every port":              {0, "shop", closed, closed},
+		"the HTTP port":           {8080, "shop", served, served},
+		"the Service's port":      {undeclaredPort, "shop", closed, served},
+		"the application's port":  {detectPort, "shop", closed, served},
+		"Lua that is not enabled": {8080, "bank", closed, closed},
+	} {
+		t.Run(name, func(t *testing.T) {
+			l := newLab(t)
+			script := luaGuard("SIDECAR_INBOUND", envoyRouter, "script", `r:respond({[":status"] = "418"}, "")`, "")
+			script = strings.Replace(script, "listener: {", fmt.Sprintf("listener: {portNumber: %d, ", c.port), 1)
+			lenientServer(l, envoyFilter("shop", "guard", script)+meshSettings("luaNamespaces: ["+c.lua+"]"))
+			to := func(port int) net.Conn { return dialTCP(t, fmt.Sprintf("%s:%d", l.podIP(1), port)) }
+			const message = notHTTP + "\r\n"
+			got := []string{
+				firstLine(to(detectPort), message), firstLine(l.opaqueMTLS(to(detectPort), "caller"), message), firstLine(to(bossPort), message),
+			}
+			if want := []string{c.undeclared, c.undeclared, c.unlisted}; !slices.Equal(got, want) {
+				t.Errorf("the undeclared port, the same with mTLS, and one without a Service gave %q, want %q", got, want)
+			}
+			guarded := map[int]int{undeclaredPort: detectPort, detectPort: detectPort, 8080: httpPort, 0: bossPort}[c.port]
+			if got := firstLine(to(guarded), rawGet("/")); got == served {
+				t.Errorf("a request to port %d skipped the filter", guarded)
+			}
+		})
+	}
+}
+
 // late sends first, which also completes a TLS handshake, and pauses.
 func late(c net.Conn, first string, pause time.Duration) net.Conn {
 	_, _ = io.WriteString(c, first)

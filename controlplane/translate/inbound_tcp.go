@@ -27,7 +27,7 @@ const (
 // Service's local name, so those have chains of their own.
 func (in *inbound) inboundTCP(p *appPort) *choice {
 	both := in.withIstio()
-	if p.inspects(in.guard, in.at(p.number)) {
+	if in.inspects(p) {
 		both.inspectPort(p, both.callers(p.tcp(), nil))
 	}
 	exported := in.exportChains(p, in.callers(p.tcp(), nil))
@@ -54,10 +54,10 @@ func (in *inbound) opaqueChains(p *appPort, name string, c callers) *choice {
 		filters = append(append(filters, in.accessOfConnections(g, stat)...), filter("envoy.filters.network.tcp_proxy", proxy))
 		return in.mtlsChain(name, in.inboundTCPContext(c, in.admitted(c, g, at)), filters)
 	}
-	if !p.inspects(in.guard, at) {
+	if !in.inspects(p) {
 		return in.withPolicies(p.number, name, direct)
 	}
-	if !httpGuardAt(in.guard, at).closes {
+	if !in.httpGuard(p).closes {
 		in.withPolicies(p.number, name, direct) // for the connections that are older than the HTTP policy
 	}
 	proxy := filter("envoy.filters.network.tcp_proxy", proxyAfterHandshake(InsideName(p.number), InsideName(p.number)))

@@ -100,7 +100,7 @@ func (in *inbound) detectOtherPorts(tcp []*listenerv3.Filter, opaque *choice) *c
 	}
 	extendInbound(host, more)
 	in.out.add(xds.RouteType, name, &routev3.RouteConfiguration{Name: name, VirtualHosts: []*routev3.VirtualHost{host}})
-	guard := httpGuardAt(in.guard, in.at(0))
+	guard := in.httpGuard(anyPort)
 	for _, a := range in.guard.Said { // a rule that lists ports may list one of these
 		guard.applies = guard.applies || slices.ContainsFunc(a.Rules, func(r rule.Calls) bool { return r.Unknowable.Path != "" || a.Effect == rule.Ask })
 	}
