@@ -139,6 +139,13 @@ func (d *database) sessionsToWest() []string {
 	return strings.Fields(d.east.shell(d.t, "shop", "writer/writer", line, ""))
 }
 
+// heldBySidecar counts the open sockets from the writer's sidecar to west's gateway. A close cannot cross a cut link, so
+// they outlast the writer's own sockets, and the sidecar's ends of those, which a keepalive probe resets after a minute.
+func (d *database) heldBySidecar() int {
+	sockets := d.east.shell(d.t, "shop", "writer/writer", "ss -Htne dport = :15443", "")
+	return strings.Count(sockets, " ino:") - strings.Count(sockets, " ino:0 ") // a closed socket has no inode
+}
+
 // step waits for writes to a primary in some cluster, and then for reports that agree. The test continues if they do not.
 // health is that of the writer's connections to west.
 func (d *database) step(name, primary, health string) {
@@ -152,8 +159,8 @@ func (d *database) step(name, primary, health string) {
 	writing := time.Now()
 	for {
 		open := len(d.sessionsToWest())
-		if primary == "east" { // a close cannot cross the cut link, so the sidecar still holds those sessions
-			open += strings.Count(d.east.shell(t, "shop", "writer/writer", "ss -Htn state close-wait", ""), "\n")
+		if primary == "east" {
+			open = d.heldBySidecar()
 		}
 		err := errors.Join(d.checkDashboard(primary, health, open), d.checkWhatIf(primary, open))
 		if err == nil {
@@ -205,7 +212,7 @@ func (d *database) checkDashboard(primary, health string, open int) error {
 			bytes[c.To] += c.BytesPerSecond
 		}
 	}
-	// During the cut, the writer's sockets include attempts that its sidecar has accepted.
+	// During the cut, the sockets include attempts to connect.
 	agrees := shown["west"] == open || primary == "east" && shown["west"] < open
 	return errors.Join(append(errs,
 		unless(agrees && shown[primary] > 0, "the dashboard shows the connections %v; the writer has %d to west", shown, open),
