@@ -54,7 +54,12 @@ func revokes(t *testing.T, c *cluster, cut, kept heldOpen, args ...string) {
 	})
 	t.Logf("figure: cluster %s closes an idle TCP connection and an open stream within %.1f s", args[1], time.Since(begin).Seconds())
 	if closed := kept.closed(t); len(closed) > 0 {
-		t.Errorf("%s also closed another cluster's connections: %v", args[1], closed)
+		t.Errorf("%s also closed another cluster's connections: %v\n%s", args[1], closed,
+			kept.from.shell(t, "shop", "tools/tools", "ls -l --full-time "+kept.dir+"; tail -n 5 "+kept.dir+"/stream", ""))
+		for _, end := range []*cluster{kept.from, c} {
+			end.diagnose(t)
+			t.Log(end.kubectl(t, "-n", "shop", "logs", "-l", "app in (tools,ratings)", "-c", "isthmus-proxy", "--prefix", "--tail=20"))
+		}
 	}
 }
 
