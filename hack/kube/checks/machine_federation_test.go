@@ -172,7 +172,7 @@ func (f *mixedFederation) works(t *testing.T) {
 	}
 	f.east.green(t)
 	eventually(t, "plant passes its checks", func() error {
-		_, err := f.cp.try("isthmus check >checks; ! grep -v '^ok' checks")
+		_, err := f.cp.try("isthmus check >checks; ! grep -Ev '^(ok|Verdict: no problems$|$)' checks")
 		return err
 	})
 }
