@@ -92,12 +92,14 @@ spec: {mtls: {mode: STRICT}}
 `
 
 func TestUpgradeAndRollback(t *testing.T) {
-	upgradeAndRollBack(t, latestRelease, " since "+latestVersion+" to review")
+	// A chart from Git has no version, and by default 0.7.0's renders the same objects as 0.6.0's. The dry run assumes the older.
+	upgradeAndRollBack(t, latestRelease, latestVersion, "0.6.0")
 }
 
 // upgradeAndRollBack upgrades one cluster with the CLI and one with Helm, restarts their servers, and rolls all of it
-// back. Each cluster sends 100 requests a second to a service that only the other one has. The dry run must print note.
-func upgradeAndRollBack(t *testing.T, released, note string) {
+// back. Each cluster sends 100 requests a second to a service that only the other one has.
+// The dry run must find the version byCLI in the first cluster, and byHelm in the second.
+func upgradeAndRollBack(t *testing.T, released, byCLI, byHelm string) {
 	east, west := clusters[0], clusters[1]
 	both, old := []*cluster{east, west}, buildRelease(t, released, east, west)
 	for _, c := range both {
@@ -125,8 +127,8 @@ func upgradeAndRollBack(t *testing.T, released, note string) {
 		loads = append(loads, c.load(t, "client", "GET", url, rps/2))
 	}
 
-	for _, c := range both {
-		notes := c.isthmus(t, "", "upgrade", "--dry-run")
+	for c, version := range map[*cluster]string{east: byCLI, west: byHelm} {
+		notes, note := c.isthmus(t, "", "upgrade", "--dry-run"), " since "+version+" to review"
 		if !strings.Contains(notes, note) || strings.Contains(notes, "not checked: ") {
 			t.Errorf("upgrade --dry-run in %s did not list every resource, or lacks %q:\n%s", c.Name, note, notes)
 		}
