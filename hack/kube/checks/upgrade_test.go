@@ -27,7 +27,10 @@ type release struct{ cli, chart string }
 func buildRelease(t *testing.T, released string, into ...*cluster) release {
 	t.Helper()
 	bin, work := output(t, exec.Command(inRepository(t, "hack/compat/build.sh"), released)), t.TempDir()
-	unpack := exec.Command("sh", "-ec", `git -C "$1" archive "$2" deploy/chart | tar -x; "$1/hack/compat/images.sh" "$2" "$2" "$PWD"`,
+	// A released chart has a version. Without one, 0.7.0's cannot be told from 0.6.0's.
+	unpack := exec.Command("sh", "-ec", `git -C "$1" archive "$2" deploy/chart | tar -x
+		sed -i "s/^appVersion: dev$/appVersion: '$2'/" deploy/chart/Chart.yaml
+		"$1/hack/compat/images.sh" "$2" "$2" "$PWD"`,
 		"unpack", inRepository(t, "."), released)
 	unpack.Dir = work
 	output(t, unpack)
@@ -92,14 +95,12 @@ spec: {mtls: {mode: STRICT}}
 `
 
 func TestUpgradeAndRollback(t *testing.T) {
-	// A chart from Git has no version, and by default 0.7.0's renders the same objects as 0.6.0's. The dry run assumes the older.
-	upgradeAndRollBack(t, latestRelease, latestVersion, "0.6.0")
+	upgradeAndRollBack(t, latestRelease, " since "+latestVersion+" to review")
 }
 
 // upgradeAndRollBack upgrades one cluster with the CLI and one with Helm, restarts their servers, and rolls all of it
-// back. Each cluster sends 100 requests a second to a service that only the other one has.
-// The dry run must find the version byCLI in the first cluster, and byHelm in the second.
-func upgradeAndRollBack(t *testing.T, released, byCLI, byHelm string) {
+// back. Each cluster sends 100 requests a second to a service that only the other one has. The dry run must print note.
+func upgradeAndRollBack(t *testing.T, released, note string) {
 	east, west := clusters[0], clusters[1]
 	both, old := []*cluster{east, west}, buildRelease(t, released, east, west)
 	for _, c := range both {
@@ -127,8 +128,8 @@ func upgradeAndRollBack(t *testing.T, released, byCLI, byHelm string) {
 		loads = append(loads, c.load(t, "client", "GET", url, rps/2))
 	}
 
-	for c, version := range map[*cluster]string{east: byCLI, west: byHelm} {
-		notes, note := c.isthmus(t, "", "upgrade", "--dry-run"), " since "+version+" to review"
+	for _, c := range both {
+		notes := c.isthmus(t, "", "upgrade", "--dry-run")
 		if !strings.Contains(notes, note) || strings.Contains(notes, "not checked: ") {
 			t.Errorf("upgrade --dry-run in %s did not list every resource, or lacks %q:\n%s", c.Name, note, notes)
 		}
