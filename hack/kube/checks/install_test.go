@@ -51,6 +51,7 @@ func (c *cluster) command(t testing.TB, input string, args ...string) *exec.Cmd 
 var images = []string{"--set", "image.registry=isthmus.local,image.tag=1", "--timeout", "2m"}
 
 // shop is what each cluster has of an application: a caller, and a server of every protocol behind three Services.
+// The probes wait 5 s, because with the default of 1 s a stall of 3 s on a busy machine restarts the server and the load in its pod.
 const shop = `
 apiVersion: v1
 kind: Namespace
@@ -72,8 +73,8 @@ spec:
         env:
         - {name: CLUSTER, value: CLUSTERNAME}
         - {name: POD, valueFrom: {fieldRef: {fieldPath: metadata.name}}}
-        readinessProbe: {httpGet: {path: /, port: 8080}, periodSeconds: 1}
-        livenessProbe: {grpc: {port: 9090}, periodSeconds: 1}
+        readinessProbe: {httpGet: {path: /, port: 8080}, periodSeconds: 1, timeoutSeconds: 5}
+        livenessProbe: {grpc: {port: 9090}, periodSeconds: 1, timeoutSeconds: 5}
         startupProbe: {tcpSocket: {port: 7000}, periodSeconds: 1}
 ---
 apiVersion: v1
