@@ -22,7 +22,8 @@ fetch_golangci_lint() {
 	home=golangci-lint-$version
 	if [ ! -x "$root/.tools/$home/bin/golangci-lint" ]; then
 		echo "tools: fetching golangci-lint $version (14 MB from conda-forge; otherwise it is compiled)" >&2
-		micromamba create --quiet --yes --prefix "$root/.tools/$home" --override-channels --channel conda-forge "golangci-lint=$version" >&2 ||
+		micromamba create --quiet --yes --root-prefix "$root/.tools/mamba" --prefix "$root/.tools/$home" --override-channels --channel conda-forge \
+			"golangci-lint=$version" >&2 ||
 			GOBIN=$root/.tools/$home/bin go install "github.com/golangci/golangci-lint/v2/cmd/golangci-lint@v$version"
 	fi
 	[ "$(readlink "$root/.tools/golangci-lint")" = "$home/bin/golangci-lint" ] || ln -sf "$home/bin/golangci-lint" "$root/.tools/golangci-lint"

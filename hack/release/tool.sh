@@ -16,7 +16,7 @@ home=$root/.tools/$1-$version
 if [ ! -x "$home/bin/$1" ]; then
 	if $prebuilt && command -v micromamba >/dev/null; then
 		echo "release: fetching $1 $version from conda-forge" >&2
-		micromamba create --quiet --yes --prefix "$home" --override-channels --channel conda-forge "$1=$version" >&2
+		micromamba create --quiet --yes --root-prefix "$root/.tools/mamba" --prefix "$home" --override-channels --channel conda-forge "$1=$version" >&2
 	elif $prebuilt && command -v "$1"; then
 		echo "release: warning: using $1 from PATH; checksums are reproducible only with version $version" >&2
 		exit 0
