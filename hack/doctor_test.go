@@ -36,10 +36,10 @@ func TestDoctor(t *testing.T) {
 	const (
 		newGo     = `echo go1.99.0`
 		oldGo     = `echo go1.20.1`
-		python    = `case "$*" in *pip*) echo "pip 23.0 from somewhere";; *) echo 3.11.2;; esac`
-		noPip     = `case "$*" in *pip*) exit 1;; *) echo 3.11.2;; esac`
-		oldPip    = `case "$*" in *pip*) echo "pip 19.1 from somewhere";; *) echo 3.11.2;; esac`
-		oldPython = `case "$*" in *pip*) echo "pip 23.0 from somewhere";; *) echo 3.6.0;; esac`
+		python    = `case "$*" in *pip*) echo "pip 23.0 from somewhere";; *) echo 3.15.1;; esac`
+		noPip     = `case "$*" in *pip*) exit 1;; *) echo 3.15.1;; esac`
+		oldPip    = `case "$*" in *pip*) echo "pip 19.1 from somewhere";; *) echo 3.15.1;; esac`
+		oldPython = `case "$*" in *pip*) echo "pip 23.0 from somewhere";; *) echo 3.14.0;; esac`
 	)
 	tests := []struct {
 		why      string
@@ -52,7 +52,7 @@ func TestDoctor(t *testing.T) {
 		{"no Go", map[string]string{"python3": python, "cc": ""}, 1, "FAIL  Go is missing"},
 		{"old Go", map[string]string{"go": oldGo, "python3": python, "cc": ""}, 1, "FAIL  Go 1.20.1 is too old"},
 		{"no Python", map[string]string{"go": newGo, "cc": ""}, 1, "FAIL  python3 is missing"},
-		{"old Python", map[string]string{"go": newGo, "python3": oldPython, "cc": ""}, 1, "FAIL  Python 3.6.0 is too old"},
+		{"old Python", map[string]string{"go": newGo, "python3": oldPython, "cc": ""}, 1, "FAIL  Python 3.14.0 is too old"},
 		{"no pip", map[string]string{"go": newGo, "python3": noPip, "cc": ""}, 1, "FAIL  python3 has no pip"},
 		{"old pip", map[string]string{"go": newGo, "python3": oldPip, "cc": ""}, 1, "FAIL  pip 19.1 is too old"},
 	}

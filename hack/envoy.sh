@@ -38,7 +38,7 @@ if [ "${1-}" = --check ]; then
 	fail ".tools/envoy is missing or not Envoy $want" "run make build"
 fi
 
-command -v python3 >/dev/null || fail "python3 is missing" "install Python 3.8 or newer with pip, then run make doctor"
+command -v python3 >/dev/null || fail "python3 is missing" "install Python 3.15 or newer with pip, then run make doctor"
 python3 -m pip --version >/dev/null 2>&1 || fail "python3 has no pip" \
 	"install it (Debian, Ubuntu: python3-pip; Fedora: python3-pip), or: python3 -m ensurepip --user"
 

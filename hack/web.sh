@@ -10,8 +10,8 @@ cd "$root/dashboard/web"
 node=$root/hack/node.sh
 
 # What is installed belongs to one lock file and one Node.
-"$node" node --version >/dev/null
-stamp=$(cat package-lock.json "$root/hack/node-requirements.txt" | cksum)
+stamp=$("$node" node --version)
+stamp="$stamp $(cksum <package-lock.json)"
 if [ "$(cat node_modules/.isthmus 2>/dev/null)" != "$stamp" ]; then
 	echo 'web: fetching the dashboard dependencies from npm' >&2
 	"$node" npm ci --no-audit --no-fund --loglevel=error >&2 || {

@@ -18,7 +18,7 @@ HERE = pathlib.Path(__file__).resolve().parent
 ROOT = HERE.parents[1]
 WORK = ROOT / ".cache/docs"
 INDEX = "docs/README.md"
-MERMAID = "mermaid@12.4.1"  # draws the diagrams; the theme would otherwise load it from a CDN
+MERMAID = "mermaid@13.0.0"  # draws the diagrams; the theme would otherwise load it from a CDN
 
 LINK = re.compile(r"\[([^\]\n]+)\]\(([^)#:\s]+)\)")
 HIDDEN_TEST = re.compile(r"^ *<!-- test\n.*?^ *-->$", re.MULTILINE | re.DOTALL)
@@ -47,7 +47,7 @@ def install_tools():
             ["tar", "-xzf", MERMAID.replace("@", "-") + ".tgz", "-C", "tools", "--strip-components=2", "package/dist/mermaid.min.js"],
         ):
             if subprocess.run(command, cwd=work, stdout=subprocess.DEVNULL, check=False).returncode != 0:
-                fail("could not fetch the tools", "they need Python 3.11 or newer; check the network, and the settings of pip and npm")
+                fail("could not fetch the tools", "they need Python 3.15 or newer; check the network, and the settings of pip and npm")
         pathlib.Path(work, "tools").rename(home)
     return home
 

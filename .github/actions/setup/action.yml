@@ -14,3 +14,9 @@ runs:
       run: .ci/install bzip2 zstd
     # Without micromamba, Kubernetes and golangci-lint are compiled from source.
     - uses: mamba-org/setup-micromamba@v2
+    # Debian's Python and Node.js are too old.
+    - shell: sh
+      run: |
+        micromamba create --yes --prefix /opt/languages --override-channels --channel conda-forge \
+          "python=$(cat .python-version)" pip "nodejs=$(cat .node-version)"
+        echo /opt/languages/bin >>"$GITHUB_PATH"

@@ -1,6 +1,6 @@
 module isthmus.dev/isthmus/hack/images/push
 
-go 1.26.0
+go 1.27.5
 
 require (
 	github.com/google/go-containerregistry v0.22.1

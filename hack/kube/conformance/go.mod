@@ -1,9 +1,9 @@
 module isthmus.dev/isthmus/hack/kube/conformance
 
-go 1.26.6
+go 1.27.5
 
 require (
-	github.com/distribution/reference v0.6.0
+	github.com/distribution/reference v0.7.0
 	sigs.k8s.io/mcs-api/conformance v0.5.2
 )
 

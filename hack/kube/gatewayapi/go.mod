@@ -3,7 +3,7 @@
 // go test -mod=mod -c -o /dev/null sigs.k8s.io/gateway-api/conformance; go mod tidy would drop that test's imports.
 module isthmus.dev/isthmus/hack/kube/gatewayapi
 
-go 1.27.0
+go 1.27.5
 
 require (
 	sigs.k8s.io/gateway-api v1.7.1

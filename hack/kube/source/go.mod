@@ -1,6 +1,6 @@
 module isthmus.dev/isthmus/hack/kube/source
 
-go 1.26.6
+go 1.27.5
 
 godebug default=go1.26
 

@@ -1,7 +1,7 @@
 // Istio's echo client and server, which make up the image echo-advanced of the Gateway API's conformance suite.
 module isthmus.dev/isthmus/hack/kube/gatewayapi/echo
 
-go 1.26.6
+go 1.27.5
 
 require (
 	cel.dev/expr v0.25.1 // indirect
