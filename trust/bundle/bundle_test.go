@@ -139,7 +139,7 @@ func TestParse(t *testing.T) {
 		{"too many as PEM", (&bundle.Bundle{Roots: many(bundle.MaxRoots + 1)}).PEM(), "more than 4 roots"},
 		{"no keys", []byte(`{"keys":[]}`), "no X.509 root CA"},
 		{"keys that are null", []byte(`{"keys":null}`), "no authorities"},
-		{"a key that is null", []byte(`{"keys":[null]}`), "JWKS"},
+		{"a key that is null", []byte(`{"keys":[null]}`), "no X.509 root CA"},
 		{"a certificate that is null", []byte(`{"keys":[{"use":"x509-svid","kty":"EC","x5c":[null]}]}`), "JWKS"},
 		{"keys are missing", []byte(`{}`), "no authorities"},
 		{"only a key for JWTs", keys(func(k map[string]any) { k["use"], k["kid"] = "jwt-svid", "a"; delete(k, "x5c") }), "no X.509 root CA"},
