@@ -6,7 +6,7 @@ import (
 	"slices"
 	"strings"
 
-	"k8s.io/apimachinery/pkg/util/validation"
+	"k8s.io/apimachinery/pkg/api/validate/content"
 	mcsv1 "sigs.k8s.io/mcs-api/pkg/apis/v1beta1"
 
 	"isthmus.dev/isthmus/mesh"
@@ -26,12 +26,12 @@ func (m *maker) exportedMetadata() (labels, annotations map[string]string) {
 	}
 	const fix = "use the syntax that Kubernetes requires in metadata"
 	for _, key := range slices.Sorted(maps.Keys(labels)) {
-		if problems := append(validation.IsQualifiedName(key), validation.IsValidLabelValue(labels[key])...); len(problems) > 0 {
+		if problems := append(content.IsLabelKey(key), content.IsLabelValue(labels[key])...); len(problems) > 0 {
 			m.invalid([]any{"spec", "exportedLabels"}, "label %q: %s", key, problems[0])(fix)
 		}
 	}
 	for _, key := range slices.Sorted(maps.Keys(annotations)) {
-		if problems := validation.IsQualifiedName(strings.ToLower(key)); len(problems) > 0 {
+		if problems := content.IsLabelKey(strings.ToLower(key)); len(problems) > 0 {
 			m.invalid([]any{"spec", "exportedAnnotations"}, "annotation %q: %s", key, problems[0])(fix)
 		}
 	}

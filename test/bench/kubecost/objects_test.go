@@ -26,6 +26,7 @@ func (c *cluster) pod(p pod) *corev1.Pod {
 	out.Namespace, out.Name, out.Spec.NodeName = p.namespace, p.name, p.node()
 	out.OwnerReferences[0].Name = p.app + "-" + out.Labels["pod-template-hash"]
 	out.GenerateName = out.OwnerReferences[0].Name + "-"
+	//lint:ignore SA1019 the API server sets both
 	out.Spec.ServiceAccountName, out.Spec.DeprecatedServiceAccount = p.app, p.app
 	out.Labels["app"], out.Labels["app.kubernetes.io/name"], out.Labels["security.istio.io/tlsMode"] = p.app, p.app, "istio"
 	maps.Copy(out.Labels, p.labels)

@@ -138,11 +138,13 @@ func addressesOf(service *unstructured.Unstructured) (out []gatewayv1.GatewaySta
 	if spec.Type != corev1.ServiceTypeLoadBalancer {
 		add(gatewayv1.IPAddressType, spec.ClusterIP)
 	}
+	//lint:ignore SA1019 Kubernetes has no other portable way to request an address
+	requested := spec.LoadBalancerIP
 	switch {
 	case len(out) == 0:
 		pending = trouble(gatewayv1.GatewayReasonAddressNotAssigned, "the Service has no address yet; without a load balancer controller, annotate the Gateway with "+annotationServiceType+": NodePort")
-	case spec.LoadBalancerIP != "" && !slices.ContainsFunc(out, func(a gatewayv1.GatewayStatusAddress) bool { return a.Value == spec.LoadBalancerIP }):
-		pending = trouble(gatewayv1.GatewayReasonAddressNotUsable, "the load balancer did not assign the requested address "+spec.LoadBalancerIP)
+	case requested != "" && !slices.ContainsFunc(out, func(a gatewayv1.GatewayStatusAddress) bool { return a.Value == requested }):
+		pending = trouble(gatewayv1.GatewayReasonAddressNotUsable, "the load balancer did not assign the requested address "+requested)
 	}
 	return out, pending
 }

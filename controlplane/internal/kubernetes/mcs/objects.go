@@ -7,9 +7,9 @@ import (
 
 	corev1 "k8s.io/api/core/v1"
 	"k8s.io/apimachinery/pkg/api/meta"
+	"k8s.io/apimachinery/pkg/api/validate/content"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/util/intstr"
-	"k8s.io/apimachinery/pkg/util/validation"
 	mcsv1 "sigs.k8s.io/mcs-api/pkg/apis/v1beta1"
 
 	"isthmus.dev/isthmus/internal/ipstack"
@@ -56,9 +56,9 @@ func editImportStatus(o *mcsv1.ServiceImport, i *mesh.Import, ready metav1.Condi
 func usable(exported map[string]string, labels bool) map[string]string {
 	out := map[string]string{}
 	for key, value := range exported {
-		valid := len(validation.IsQualifiedName(strings.ToLower(key))) == 0
+		valid := len(content.IsLabelKey(strings.ToLower(key))) == 0
 		if labels {
-			valid = len(validation.IsQualifiedName(key))+len(validation.IsValidLabelValue(value)) == 0
+			valid = len(content.IsLabelKey(key))+len(content.IsLabelValue(value)) == 0
 		}
 		if valid && !strings.HasPrefix(key, "isthmus.dev/") {
 			out[key] = value
