@@ -71,6 +71,9 @@ func TestEdgeServesDespiteARejectedListenerAndDrainsConnections(t *testing.T) {
 	defer client.Close()
 	accepted := proxytest.Must(server.Accept())(t)
 	defer accepted.Close()
+	// Envoy connects to the server before it counts the client's connection, and forwards data only afterwards.
+	fmt.Fprint(client, "?")
+	proxytest.Must(accepted.Read(make([]byte, 1)))(t)
 
 	r.agent.Stop()
 	eventually(t, "withdrawn", probe(http.StatusServiceUnavailable))
