@@ -59,7 +59,12 @@ func (r *runner) awaitProblems() {
 				return ""
 			}
 			all, err := r.problems(cluster)
+			// The server's sidecar counts a denial, and an evicted cluster cannot query the others. Its list must name the cause instead.
+			uncounted := r.state.Evicted[cluster] && strings.Contains(example, "RBAC: access denied")
 			for _, p := range all {
+				if uncounted && strings.Contains(p.Summary, "this cluster is cut off") {
+					return ""
+				}
 				if p.Kind == "gateway" && f.From == scenario.Ingress { // its routes without a destination count at no service
 					return ""
 				}
