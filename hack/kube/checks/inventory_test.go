@@ -78,6 +78,9 @@ func theirs(path string) bool {
 			return true
 		}
 	}
+	if path == "/run/mount" { // mount(8) creates it when it first runs on a machine
+		return true
+	}
 	return strings.HasPrefix(path, "/tmp/") && !strings.Contains(path, "kube") && !strings.Contains(path, "containerd")
 }
 
