@@ -14,7 +14,7 @@ import (
 // sessions are the Tracker's open sessions. The last one of a workload counts. The others are kept because a replica that
 // was frozen can repeat a stream that its agent has long left, and because a copy of a machine can connect with its certificate.
 type sessions struct {
-	mu sync.Mutex // guards of and session.last, and orders the events of sessions
+	mu sync.Mutex // guards of, session.last and session.graceUntil, and orders the events of sessions
 	of map[mesh.WorkloadName][]*session
 }
 
@@ -26,6 +26,9 @@ type session struct {
 	proxy   mesh.ProxyID
 	order   func(Order)
 	last    *workload.HealthReport
+	// graceUntil is the end of the extra grace period of a later session that has closed. Unless this session reports again, the
+	// agent has probably left it, so its end must not shorten that period.
+	graceUntil time.Time
 	// renewing is set once the session has ordered a renewal.
 	renewing bool
 	// stopWatching is nil unless the proxy is an east-west gateway.
@@ -85,6 +88,7 @@ func (s *session) Report(report *workload.HealthReport) {
 	if i < 0 {
 		return // a newer stream on the same replica has replaced it
 	}
+	s.graceUntil = time.Time{}
 	if s.last = report; i < len(all)-1 {
 		t.sessions.of[name] = append(slices.Delete(all, i, i+1), s)
 		s.tell(event{kind: opened})
@@ -123,6 +127,7 @@ func (s *session) Close(extra time.Duration) {
 		return
 	}
 	all = slices.Delete(all, i, i+1)
+	extra = max(extra, time.Until(s.graceUntil))
 	if len(all) == 0 {
 		delete(t.sessions.of, name)
 		s.tell(event{kind: ended, extra: extra})
@@ -130,6 +135,7 @@ func (s *session) Close(extra time.Duration) {
 	}
 	if t.sessions.of[name] = all; i == len(all) {
 		next := all[i-1]
+		next.graceUntil = time.Now().Add(extra)
 		if next.tell(event{kind: opened}); next.last != nil {
 			next.tell(event{kind: reported, report: next.last})
 		}

@@ -53,6 +53,19 @@ func TestHealthFollowsAnAgentAcrossReplicas(t *testing.T) {
 		live.Close(time.Minute)
 		expect("its replica was lost", time.Minute, true)
 		expect("the agent did not return", 3*time.Second, false)
+
+		stale, live = open("a", true), open("b", true)
+		live.Close(time.Minute)
+		expect("it moved to a replica that was then lost", time.Second, true)
+		stale.Close(0)
+		expect("the stream that it had left timed out", time.Minute, true)
+		expect("the agent did not return to another replica", 2*time.Second, false)
+
+		live, stale = open("a", true), open("b", true)
+		stale.Close(time.Minute)
+		live.Report(&workload.HealthReport{Ready: true})
+		live.Close(0)
+		expect("it reported after the other replica was lost, and then died", 3*time.Second, false)
 	})
 }
 
