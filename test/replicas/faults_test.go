@@ -275,5 +275,7 @@ func moveToFollower(c *cluster, p *proxy) *replicaset.Replica {
 		return nil
 	})
 	c.awaitSynced()
+	// The health stream reopens after the xDS stream. Inspection shares its connection, so a response shows that the leader has it.
+	c.eventually(func() error { return c.try(new(any), "proxy", "config", "bootstrap", p.instance+"."+p.namespace) })
 	return follower
 }
