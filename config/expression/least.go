@@ -4,8 +4,8 @@ import (
 	"math"
 	"time"
 
-	"github.com/google/cel-go/common/ast"
-	"github.com/google/cel-go/common/operators"
+	"cel.dev/cel-go/common/ast"
+	"cel.dev/cel-go/common/operators"
 )
 
 // Least is what a call must have for a condition to hold: an answer with this status or a higher one, or this time or a longer

@@ -8,9 +8,9 @@ import (
 	"unicode"
 
 	"github.com/google/go-cmp/cmp"
-	"github.com/yuin/goldmark"
-	"github.com/yuin/goldmark/extension"
-	markdownhtml "github.com/yuin/goldmark/renderer/html"
+	"github.com/yuin/goldmark/v2/extension"
+	"github.com/yuin/goldmark/v2/parser"
+	markdownhtml "github.com/yuin/goldmark/v2/renderer/html"
 	"golang.org/x/net/html"
 	"golang.org/x/net/html/atom"
 )
@@ -23,9 +23,10 @@ type page struct {
 
 // parsePage renders Markdown to HTML first, so that raw HTML and Markdown syntax are read alike.
 func parsePage(source []byte) (*page, error) {
-	markdown := goldmark.New(goldmark.WithExtensions(extension.GFM), goldmark.WithRendererOptions(markdownhtml.WithUnsafe()))
+	tree := parser.New(parser.WithExtensions(extension.NewGFMParser())).Parse(source)
+	renderer := markdownhtml.New(markdownhtml.WithUnsafe(), markdownhtml.WithExtensions(extension.NewGFMHTMLRenderer()))
 	var rendered bytes.Buffer
-	if err := markdown.Convert(source, &rendered); err != nil {
+	if err := renderer.Render(&rendered, source, tree); err != nil {
 		return nil, fmt.Errorf("render Markdown: %w", err)
 	}
 	document, err := html.Parse(&rendered)
