@@ -5,7 +5,7 @@
 #   after 0.3.0: also golangci-lint, with the linters of .golangci.yml
 #   after 0.6.0: also hack/ifinit
 #
-# The Go tools analyze whole packages; findings in older files are dropped.
+# hack/lint-old.txt lists the older files. The Go tools analyze whole packages; findings in older files are dropped.
 #
 #   hack/lint-new.sh [--quick] [PATH...]
 #
@@ -14,9 +14,9 @@
 set -eu
 cd "$(dirname "$0")/.."
 root=$(pwd -P)
-vetted_since=24c33dad
-strict_since=7f4d5442
-plain_since=21c53458
+vetted_since=0.2.0
+strict_since=0.3.0
+plain_since=0.6.0
 quick=false
 [ "${1-}" != --quick ] || { quick=true && shift; }
 for path; do
@@ -30,13 +30,13 @@ git ls-files --cached --others --exclude-standard -- "$@" >"$work/selected"
 # among LIST prints the lines that start with a file of the list.
 among() { awk -F: 'FILENAME == ARGV[1] { listed[$0]; next } $1 in listed' "$1" -; }
 
-# added COMMIT PATTERN... lists the selected files that are newer than the commit, committed or not.
+# added RELEASE PATTERN... lists the selected files that are newer than the release, committed or not.
 added() {
-	commit=$1
+	release=$1
 	shift
-	git diff --name-only --find-renames --diff-filter=A "$commit" -- "$@" >"$work/added"
-	git ls-files --others --exclude-standard "$@" >>"$work/added"
-	among "$work/selected" <"$work/added"
+	git ls-files --cached --others --exclude-standard -- "$@" | among "$work/selected" |
+		awk -v release="$release" 'FILENAME != "-" { if ($1 <= release) old[$2]; next } !($0 in old)' hack/lint-old.txt - |
+		while read -r file; do [ ! -e "$file" ] || echo "$file"; done
 }
 
 # analyze LIST COMMAND... runs the command on the packages of the listed files, once per module, and notes their findings.
