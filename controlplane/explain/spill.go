@@ -6,14 +6,14 @@ import (
 	"strings"
 
 	"isthmus.dev/isthmus/controlplane/translate"
-	"isthmus.dev/isthmus/internal/spill"
+	"isthmus.dev/isthmus/internal/xdsname"
 	"isthmus.dev/isthmus/mesh"
 )
 
 // movedBy explains why a target's endpoints are not simply in the order of their distance.
 func (q *question) movedBy(t target, all []picked) []string {
 	var out []string
-	borrowed := func(p picked) bool { return p.load > 0 && strings.HasSuffix(p.server.at, spill.CopyMark) }
+	borrowed := func(p picked) bool { return p.load > 0 && strings.HasSuffix(p.server.at, xdsname.CopyMark) }
 	if i := slices.IndexFunc(all, borrowed); i >= 0 {
 		reason := "too few of the nearest pods are ready, so traffic spills over to %s (isthmus.dev/failover-threshold)"
 		if all[i].cluster.GetLeastRequestLbConfig().GetActiveRequestBias() != nil {

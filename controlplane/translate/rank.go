@@ -7,6 +7,7 @@ import (
 
 	"isthmus.dev/isthmus/controlplane/internal/eligibility"
 	"isthmus.dev/isthmus/internal/spill"
+	"isthmus.dev/isthmus/internal/xdsname"
 	"isthmus.dev/isthmus/mesh"
 	"isthmus.dev/isthmus/rule"
 	"isthmus.dev/isthmus/rule/resilience"
@@ -246,7 +247,7 @@ func withSpares(ranked []candidate) []candidate {
 		return ranked
 	}
 	for i := range spares {
-		spares[i].copySlot(spill.CopyMark + spill.CopyMark) // a nearer priority may have borrowed the slot too
+		spares[i].copySlot(xdsname.CopyMark + xdsname.CopyMark) // a nearer priority may have borrowed the slot too
 	}
 	return slices.Insert(ranked, end, spares...)
 }

@@ -9,7 +9,7 @@ import (
 	corev3 "github.com/envoyproxy/go-control-plane/envoy/config/core/v3"
 	"google.golang.org/protobuf/proto"
 
-	"isthmus.dev/isthmus/internal/spill"
+	"isthmus.dev/isthmus/internal/xdsname"
 	"isthmus.dev/isthmus/rule"
 )
 
@@ -164,7 +164,7 @@ func lend(home []candidate, own capacity, loans []loan) (copies []candidate) {
 			if c.from.Local == nil {
 				copies = append(copies, *c)
 				c = &copies[len(copies)-1]
-				c.copySlot(spill.CopyMark)
+				c.copySlot(xdsname.CopyMark)
 			}
 			c.rank, c.part = home[0].rank, home[0].part
 			weigh(c, factors[i])

@@ -24,10 +24,6 @@ const (
 	soonest  = time.Second
 	longest  = time.Hour
 	tryAgain = 2 * time.Second // after the first failure; then twice as long each time
-	// patience is how many refresh hints a link has to follow: after as many without an answer it is stale.
-	patience = 5
-	// FollowsWithin is how long others have to see a root of ours before it takes the place of the one they know.
-	FollowsWithin = patience * bundle.RefreshHint
 )
 
 // Roots of a link travel to every member in a document of their own. Somebody who changes them all the time has no more than a few
@@ -136,7 +132,7 @@ func (w *Watched) State(l *document.Link, now time.Time) State {
 		return Refused
 	case l.Confirmed.IsZero():
 		return Proposed
-	case w.Err != nil && now.Sub(later(w.Answered, l.Confirmed)) > patience*w.refresh:
+	case w.Err != nil && now.Sub(later(w.Answered, l.Confirmed)) > bundle.StaleAfter*w.refresh:
 		return Stale
 	}
 	return Linked

@@ -4,9 +4,6 @@ package spill
 // DefaultThreshold is the threshold where none is set, in percent. It applies only within a region.
 const DefaultThreshold = 50
 
-// CopyMark ends the endpoint ID of the copy that a nearer priority has of a slot.
-const CopyMark = "+"
-
 // Settings are those of one object. The zero value sets nothing.
 type Settings struct {
 	// Threshold is the percentage of ready pods below which a priority shares its traffic with the next. 0 never shares.

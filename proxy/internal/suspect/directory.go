@@ -17,7 +17,6 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"isthmus.dev/isthmus/internal/ping"
-	"isthmus.dev/isthmus/internal/spill"
 	"isthmus.dev/isthmus/internal/xdsname"
 	"isthmus.dev/isthmus/mesh"
 	"isthmus.dev/isthmus/xds"
@@ -230,7 +229,7 @@ func endpoints(a *endpointv3.ClusterLoadAssignment) iter.Seq2[peer, *endpointv3.
 				p := peer{address: addressOf(e.GetEndpoint().GetAddress())}
 				if internal := e.GetEndpoint().GetAddress().GetEnvoyInternalAddress(); internal != nil {
 					p = peer{cluster: strings.TrimPrefix(internal.GetServerListenerName(), xdsname.EgressPrefix)}
-					p.slot = strings.TrimRight(internal.EndpointId, spill.CopyMark) // see slotAt
+					p.slot = strings.TrimRight(internal.EndpointId, xdsname.CopyMark) // see slotAt
 				} else if cluster, ok := strings.CutPrefix(a.ClusterName, xdsname.GatewayPrefix); ok {
 					p.cluster = cluster
 				}

@@ -7,7 +7,6 @@ import (
 
 	dataaccesslogv3 "github.com/envoyproxy/go-control-plane/envoy/data/accesslog/v3"
 
-	"isthmus.dev/isthmus/internal/spill"
 	"isthmus.dev/isthmus/internal/xdsname"
 	"isthmus.dev/isthmus/proxy/internal/direct"
 )
@@ -60,7 +59,7 @@ func slotAt(listener, id string) (_ endpoint, gateway netip.AddrPort) {
 	}
 	slot, _, _ := strings.Cut(parts[0], reconnectMark)
 	cluster := strings.TrimPrefix(strings.TrimPrefix(listener, xdsname.EgressPrefix), xdsname.DirectPrefix)
-	return endpoint{peer: peer{cluster: cluster, slot: strings.TrimRight(slot, spill.CopyMark)}, id: id}, gateway
+	return endpoint{peer: peer{cluster: cluster, slot: strings.TrimRight(slot, xdsname.CopyMark)}, id: id}, gateway
 }
 
 // isFailure reports whether an entry of xdsname.SlotLog is for a connection that a gateway did not accept.

@@ -1,0 +1,4 @@
+package xdsname
+
+// CopyMark ends the endpoint ID of the copy that a nearer priority has of a slot.
+const CopyMark = "+"
