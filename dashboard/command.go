@@ -64,8 +64,8 @@ The subcommands open Prometheus, Jaeger, Grafana, Kiali and a proxy's Envoy admi
 			if err != nil {
 				return hint.Wrap(fmt.Errorf("serve the dashboard: %w", err), "choose another --port, or use --port 0 to pick a free one")
 			}
-			server := New(Config{Admin: conn, Metrics: g, Bearer: bearer, Outside: outside, AllowTap: allowTap, AllowWrites: allowWrites, Target: new(targetOf(g, external != "")), openQueryAPIs: openAPIs})
-			login := func() string { return pageURL(server.URL(listener.Addr().String()), first, openAPIs) }
+			server := New(Config{Admin: conn, Metrics: g, Bearer: bearer, Outside: outside, AllowTap: allowTap, AllowWrites: allowWrites, Target: new(targetOf(g, external != "")), OpenQueryAPIs: openAPIs})
+			login := func() string { return PageURL(server.URL(listener.Addr().String()), first, openAPIs) }
 			url := login()
 			if err := g.Printer.Print(output.View{Doc: map[string]string{"url": url}, Names: []string{url}, Text: func(p *output.Printer) { p.Printf("%s\n", url) }}); err != nil {
 				return errors.Join(err, listener.Close())

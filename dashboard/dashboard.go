@@ -61,9 +61,9 @@ type Config struct {
 	AllowTap bool
 	Log      *slog.Logger // nil: none
 
-	users *signin.Service // of a shared dashboard; nil: the login URL and Bearer admit
-	// openQueryAPIs serves the Prometheus and Jaeger APIs without a login, as `isthmus observe serve` does.
-	openQueryAPIs bool
+	Users *signin.Service // of a shared dashboard; nil: the login URL and Bearer admit
+	// OpenQueryAPIs serves the Prometheus and Jaeger APIs without a login, as `isthmus observe serve` does.
+	OpenQueryAPIs bool
 }
 
 // Server serves the page and its data.
@@ -88,13 +88,13 @@ func New(c Config) *Server {
 	}
 	search, direct := &finder{}, c.Admin
 	var stored *memo.Conn
-	if c.users != nil {
+	if c.Users != nil {
 		stored = memo.New(direct)
 		c.Admin = stored
 	}
 	s := &Server{
 		door: door.New(c.Bearer, time.Now), outside: c.Outside, allowTap: c.AllowTap, metrics: metricsTransport(c), log: c.Log,
-		users: c.users, admin: direct, stored: stored,
+		users: c.Users, admin: direct, stored: stored,
 		feeds: newFeeds(func(at time.Time) clients {
 			out := clientsOf(c.Admin, at)
 			out.finder, out.writes = search, c.AllowWrites
@@ -111,7 +111,7 @@ func New(c Config) *Server {
 		panic(err) // the folder is in the program
 	}
 	handler, maxHeader := s.handler(files), 16<<10
-	if c.openQueryAPIs {
+	if c.OpenQueryAPIs {
 		handler = withQueryURLs(s.withQueryAPIs(handler))
 		maxHeader = http.DefaultMaxHeaderBytes // the URL of a PromQL query can be long
 	}

@@ -21,7 +21,7 @@ func TestOpenQueryAPIsLeaveThePagesBehindTheLogin(t *testing.T) {
 	metrics.Start()
 	defer metrics.Close()
 	for _, open := range []bool{false, true} {
-		s := New(Config{Admin: statusOnly{socket: socket}, openQueryAPIs: open})
+		s := New(Config{Admin: statusOnly{socket: socket}, OpenQueryAPIs: open})
 		defer s.Close()
 		for path, want := range map[string]bool{"/api/v1/query": open, "/api/services": open, "/metrics": open, api + "services": false} {
 			response := httptest.NewRecorder()
@@ -44,7 +44,7 @@ func TestQueryURLServesScriptsAndLogsOneBrowserIn(t *testing.T) {
 	})}}
 	metrics.Start()
 	defer metrics.Close()
-	s := New(Config{Admin: statusOnly{socket: socket}, openQueryAPIs: true})
+	s := New(Config{Admin: statusOnly{socket: socket}, OpenQueryAPIs: true})
 	defer s.Close()
 	send := func(method, url, accept, body string) *httptest.ResponseRecorder {
 		request, response := httptest.NewRequest(method, url, strings.NewReader(body)), httptest.NewRecorder()
@@ -58,7 +58,7 @@ func TestQueryURLServesScriptsAndLogsOneBrowserIn(t *testing.T) {
 		{"traces", "", "/api/services"},
 		{"traces", "/a%2Fb/operations", "/api/services/a%2Fb/operations"},
 	} {
-		printed := pageURL(s.URL("127.0.0.1"), c.page, true)
+		printed := PageURL(s.URL("127.0.0.1"), c.page, true)
 		for _, login := range []int{http.StatusOK, http.StatusForbidden} {
 			if got := send(http.MethodGet, printed+c.appended, "*/*", "").Header().Get("Requested"); got != c.want {
 				t.Errorf("%s%s reached %q, want %s", printed, c.appended, got, c.want)

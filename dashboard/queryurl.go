@@ -12,9 +12,9 @@ var queryEntries = map[string]string{"query": "/", "traces": "/api/services"}
 // queryPrefix splits the path of a query URL into the page, the login token and the API path.
 var queryPrefix = regexp.MustCompile(`^/(query|traces)/(token=\w+)(/.*)?$`)
 
-// pageURL turns a login URL into one that opens a page. With openAPIs it is a query URL, whose token is in the path,
+// PageURL turns a login URL into one that opens a page. With openAPIs it is a query URL, whose token is in the path,
 // because scripts append API paths to it and a fragment would swallow them.
-func pageURL(login, page string, openAPIs bool) string {
+func PageURL(login, page string, openAPIs bool) string {
 	origin, token, _ := strings.Cut(login, "/#")
 	if entry, ok := queryEntries[page]; ok && openAPIs {
 		return origin + "/" + page + "/" + token + entry

@@ -156,7 +156,7 @@ func (f *serveFlags) config(g *cli.Globals, log *slog.Logger) (c Config, err err
 			return c, hint.Wrap(fmt.Errorf("find the API server: %w", err), "--kubernetes works only inside a Kubernetes pod")
 		}
 	}
-	c.users = signin.New(users)
+	c.Users = signin.New(users)
 	return c, nil
 }
 
@@ -221,7 +221,7 @@ const createCredential = "create one: sudo isthmus admin credential create dashb
 
 // requireReadOnly rejects a credential that may write. It applies an empty list of files, which changes nothing.
 func requireReadOnly(ctx context.Context, conn grpc.ClientConnInterface) error {
-	ctx, cancel := context.WithTimeout(ctx, readLate)
+	ctx, cancel := context.WithTimeout(ctx, 10*time.Second)
 	defer cancel()
 	_, err := adminrpc.NewConfigClient(conn).Apply(ctx, &admin.ApplyRequest{})
 	switch status.Code(err) {

@@ -23,14 +23,21 @@ func TestReplacedClientSecretIsUsed(t *testing.T) {
 		t.Error("a missing file is accepted at startup")
 	}
 	write("first\n")
-	current := must(clientSecret(g, file, log))
+	open := func(name string) func() string {
+		current, err := clientSecret(g, name, log)
+		if err != nil {
+			t.Fatal(err)
+		}
+		return current
+	}
+	current := open(file)
 	for text, want := range map[string]string{"second\n": "second", "": "first"} {
 		write(text)
 		if got := current(); got != want {
 			t.Errorf("with %q in the file, the secret is %q, want %q", text, got, want)
 		}
 	}
-	if got := must(clientSecret(g, "-", log))(); got != "piped" {
+	if got := open("-")(); got != "piped" {
 		t.Errorf("the secret from standard input is %q", got)
 	}
 }

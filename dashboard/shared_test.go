@@ -77,7 +77,7 @@ func newTeam(t *testing.T) *team {
 	m.server = New(Config{
 		Admin: m.plane, Metrics: metricsEcho{metrics.Listener.Addr().String()}, AllowTap: true, AllowWrites: true,
 		Log: slog.New(slog.NewTextHandler(log, nil)),
-		users: signin.New(signin.Config{ExternalURL: m.url, Grants: grants, OIDC: &signin.OIDC{
+		Users: signin.New(signin.Config{ExternalURL: m.url, Grants: grants, OIDC: &signin.OIDC{
 			Issuer: issuer.URL, ClientID: "isthmus", UsernameClaim: "sub", GroupsClaim: "groups", Prefix: "oidc:", Client: issuer.Client(),
 		}}),
 	})
