@@ -29,12 +29,12 @@ jobs:
       # The tests create namespaces, cgroups and overlay mounts, which cannot lie on the container's own overlay.
       options: --privileged --init --cgroupns=host --volume /tmp --volume /var/tmp --volume /var/lib/isthmus --volume /lib/modules:/lib/modules:ro
     steps:
-      - uses: actions/checkout@v6
+      - uses: actions/checkout@v7
         with:
           fetch-depth: 0 # the version and the compatibility tests need the history
           persist-credentials: false
       - uses: ./.github/actions/setup
-      - uses: actions/cache@v5
+      - uses: actions/cache@v6
         with:
           path: |
             /go/pkg/mod/cache/download
@@ -49,14 +49,14 @@ jobs:
     timeout-minutes: 60
     runs-on: ubuntu-24.04
     steps:
-      - uses: actions/checkout@v6
+      - uses: actions/checkout@v7
         with:
           fetch-depth: 0
           persist-credentials: false
-      - uses: actions/setup-go@v6
+      - uses: actions/setup-go@v7
         with:
           go-version-file: go.mod
-      - run: go install sigs.k8s.io/kind@v0.33.0
+      - run: go install sigs.k8s.io/kind@v0.34.0
       - name: Run the page, which starts, repeats and removes the trial
         shell: bash
         run: |

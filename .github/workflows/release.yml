@@ -13,7 +13,7 @@ jobs:
     container:
       image: golang:1-bookworm
     steps:
-      - uses: actions/checkout@v6
+      - uses: actions/checkout@v7
         with:
           fetch-depth: 0 # the version and the compatibility tests need the history
           persist-credentials: false
@@ -21,7 +21,7 @@ jobs:
       - name: Require a registry
         run: ': "${REGISTRY:?set this repository variable, as CONTRIBUTING.md describes}"'
       - run: .ci/install bzip2 gh jq xz-utils
-      - uses: mamba-org/setup-micromamba@v2
+      - uses: mamba-org/setup-micromamba@v3
       # TestRegistry/release in hack/kube/checks runs the steps that have a name.
       - name: Build the archives, packages and chart
         run: make release REGISTRY="$REGISTRY"

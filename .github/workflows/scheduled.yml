@@ -9,7 +9,7 @@ jobs:
   envoy:
     runs-on: ubuntu-24.04
     steps:
-      - uses: actions/checkout@v6
+      - uses: actions/checkout@v7
         with:
           persist-credentials: false
       - run: hack/envoy-latest.sh
@@ -18,7 +18,7 @@ jobs:
     outputs:
       stages: ${{ steps.list.outputs.stages }}
     steps:
-      - uses: actions/checkout@v6
+      - uses: actions/checkout@v7
         with:
           persist-credentials: false
       - id: list
@@ -38,7 +38,7 @@ jobs:
       # The tests create namespaces, cgroups and overlay mounts, which cannot lie on the container's own overlay.
       options: --privileged --init --cgroupns=host --volume /tmp --volume /var/tmp --volume /var/lib/isthmus --volume /lib/modules:/lib/modules:ro
     steps:
-      - uses: actions/checkout@v6
+      - uses: actions/checkout@v7
         with:
           fetch-depth: 0 # the version and the compatibility tests need the history
           persist-credentials: false
@@ -47,7 +47,7 @@ jobs:
       - if: matrix.stage == 'test-verifiers'
         run: .ci/install default-jdk-headless nodejs openssl
       - if: matrix.stage == 'fuzz'
-        uses: actions/cache@v5
+        uses: actions/cache@v6
         with:
           path: .cache/fuzz
           key: fuzz-${{ github.run_id }}

@@ -13,7 +13,7 @@ runs:
     - shell: sh
       run: .ci/install bzip2 zstd
     # Without micromamba, Kubernetes and golangci-lint are compiled from source.
-    - uses: mamba-org/setup-micromamba@v2
+    - uses: mamba-org/setup-micromamba@v3
     # Debian's Python and Node.js are too old.
     - shell: sh
       run: |
