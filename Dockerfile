@@ -5,9 +5,15 @@
 # hack/images/shipped.go lists their contents. Go cross-compiles, so no architecture needs emulation.
 # The image may have any version of Go: make fetches the one that go.mod names.
 ARG GO_IMAGE=golang:1-bookworm
+# The shipped images get glibc and the CA certificates from this image's Debian release.
+ARG PYTHON_IMAGE=python:3.15-slim-bookworm
 
-FROM --platform=$BUILDPLATFORM $GO_IMAGE AS build
-RUN apt-get update && apt-get install --yes --no-install-recommends make python3-pip
+FROM --platform=$BUILDPLATFORM $GO_IMAGE AS go
+
+FROM --platform=$BUILDPLATFORM $PYTHON_IMAGE AS build
+COPY --from=go /usr/local/go /usr/local/go
+ENV PATH=/usr/local/go/bin:$PATH GOPATH=/go
+RUN apt-get update && apt-get install --yes --no-install-recommends make
 WORKDIR /src
 COPY . .
 ARG TARGETARCH

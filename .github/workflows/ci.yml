@@ -56,6 +56,9 @@ jobs:
       - uses: actions/setup-go@v7
         with:
           go-version-file: go.mod
+      - uses: actions/setup-python@v7
+        with:
+          python-version-file: .python-version
       - run: go install sigs.k8s.io/kind@v0.34.0
       - name: Run the page, which starts, repeats and removes the trial
         shell: bash

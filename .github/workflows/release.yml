@@ -22,6 +22,10 @@ jobs:
         run: ': "${REGISTRY:?set this repository variable, as CONTRIBUTING.md describes}"'
       - run: .ci/install bzip2 gh jq xz-utils
       - uses: mamba-org/setup-micromamba@v3
+      # Debian's Python is too old.
+      - run: |
+          micromamba create --yes --prefix /opt/languages --override-channels --channel conda-forge "python=$(cat .python-version)"
+          echo /opt/languages/bin >>"$GITHUB_PATH"
       # TestRegistry/release in hack/kube/checks runs the steps that have a name.
       - name: Build the archives, packages and chart
         run: make release REGISTRY="$REGISTRY"
