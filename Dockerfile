@@ -28,6 +28,7 @@ ARG ISTHMUS_ENVOY_AMD64
 ARG ISTHMUS_ENVOY_AMD64_SHA256
 ARG ISTHMUS_ENVOY_ARM64
 ARG ISTHMUS_ENVOY_ARM64_SHA256
+ARG ISTHMUS_ENVOY_RELEASES
 ARG ISTHMUS_ENVOY_SOURCE
 # The package lists of the cached layer above may name versions that Debian has since replaced.
 RUN --mount=type=cache,target=/root/.cache --mount=type=cache,target=/go/pkg/mod \

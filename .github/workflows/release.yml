@@ -9,6 +9,7 @@ jobs:
     timeout-minutes: 240
     env:
       REGISTRY: ${{ vars.REGISTRY }}
+      ISTHMUS_ENVOY_RELEASES: https://github.com/envoyproxy/envoy/releases/download
     runs-on: ubuntu-24.04
     container:
       image: golang:1-bookworm
