@@ -3,7 +3,7 @@ module isthmus.dev/isthmus/hack/kube/flux
 go 1.27.5
 
 require (
-	github.com/fluxcd/cli-utils v1.5.0
+	github.com/fluxcd/cli-utils v1.5.1
 	github.com/fluxcd/pkg/ssa v0.88.0
 	k8s.io/api v0.38.0
 	k8s.io/apimachinery v0.38.0
