@@ -18,7 +18,7 @@ fetch_buf() {
 
 # It must have been built with the minor version of Go that go.mod names, or a later one.
 fetch_golangci_lint() {
-	version=2.15.0
+	version=2.16.0
 	home=golangci-lint-$version
 	if [ ! -x "$root/.tools/$home/bin/golangci-lint" ]; then
 		echo "tools: fetching golangci-lint $version (14 MB from conda-forge; otherwise it is compiled)" >&2
