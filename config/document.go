@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"math"
 	"slices"
+	"unicode/utf8"
 
 	"go.yaml.in/yaml/v3"
 
@@ -57,12 +58,8 @@ func (d *reader) read(f File) {
 		d.unreadable(&yamlstream.Error{Line: 1, Problem: fmt.Sprintf("the file is larger than %d MiB", MaxInputBytes>>20), Fix: splitInput})
 		return
 	}
-	text, lossy, err := textfile.Decode(f.Data)
-	if err != nil {
-		d.unreadable(&yamlstream.Error{Line: 1, Problem: "not YAML or JSON: " + err.Error(), Fix: saveAsUTF8})
-		return
-	}
-	d.expander = expander{lossy: lossy, fileCopies: maxNodes + len(text)/bytesPerCopy}
+	text := textfile.Decode(f.Data)
+	d.expander = expander{lossy: !utf8.Valid(f.Data), fileCopies: maxNodes + len(text)/bytesPerCopy}
 	var docs []yamlstream.Document
 	for doc := range yamlstream.Split(text) {
 		if docs = append(docs, doc); len(docs) > MaxInputObjects {
@@ -85,11 +82,8 @@ func (d *reader) read(f File) {
 	}
 }
 
-// Fixes for findings about a whole file.
-const (
-	splitInput = "split the input into several files, for example by namespace, and run the command once for each"
-	saveAsUTF8 = "save the file as UTF-8"
-)
+// splitInput is the fix for an input that exceeds a limit.
+const splitInput = "split the input into several files, for example by namespace, and run the command once for each"
 
 // reserve counts n more objects. If they exceed the limit, it reports that at line and returns false.
 func (d *reader) reserve(n, line int) bool {

@@ -59,7 +59,7 @@ func (e *expander) copy(n *yaml.Node, depth int, repeated bool) (*yaml.Node, *ya
 	case depth == 0:
 		return nil, errorAt(n, "", "nested deeper than %d levels", maxDepth)
 	case e.lossy && strings.ContainsRune(n.Value, utf8.RuneError):
-		return nil, errorAt(n, saveAsUTF8, "the value %.80q is not UTF-8; the file may be in a Windows code page", n.Value)
+		return nil, yamlstream.NotText(n)
 	case n.Kind == yaml.AliasNode:
 		out, err := e.copy(n.Alias, depth-1, true)
 		if err == nil {

@@ -6,6 +6,7 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+	"unicode/utf8"
 
 	yamlv3 "go.yaml.in/yaml/v3"
 
@@ -17,15 +18,8 @@ import (
 
 // parseValues reads a values file as Helm does: each of its documents is merged over those before it.
 func parseValues(raw []byte) (map[string]any, error) {
-	text, lossy, err := textfile.Decode(raw)
-	if err != nil {
-		return nil, err
-	}
-	if lossy {
-		return nil, hint.Wrap(errors.New("the file is not valid UTF-8"), "save it as UTF-8")
-	}
-	values, reader := map[string]any{}, &yamlstream.Reader{MaxDepth: maxDepth}
-	for document := range yamlstream.Split(text) {
+	values, reader := map[string]any{}, &yamlstream.Reader{MaxDepth: maxDepth, Lossy: !utf8.Valid(raw)}
+	for document := range yamlstream.Split(textfile.Decode(raw)) {
 		document.JSON = false // Helm reads JSON as YAML
 		more, err := parseDocument(reader, document)
 		if err != nil {

@@ -13,6 +13,7 @@ func TestValuesMistakesNameTheLineAndTheFix(t *testing.T) {
 		"image:\n\ttag: a\n":         "line 2: not YAML: the line is indented with a tab",
 		"```yaml\nprofile: eks\n```": "line 1: not YAML: the line is a Markdown code fence",
 		"profile: eks\n---\n- a\n":   "line 3: the values must be a mapping",
+		"image:\n  tag: caf\xe9\n":   "line 2: the value \"caf\uFFFD\" is not UTF-8",
 		"# values\nprofile=eks\n":    "line 2: the values must be a mapping",
 		"image:\n  tag: {{ tag }}\n": "line 2: the line has an unrendered template",
 	} {

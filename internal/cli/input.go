@@ -75,7 +75,7 @@ func tooLarge(subject string, limit int64) error {
 // maxSecret limits the size of a file with a token or a passphrase.
 const maxSecret = 1 << 20
 
-// ReadToken reads a token from a file, or from standard input for "-", and cleans it up as [textfile.Token] does.
+// ReadToken reads a token from a file, or from standard input for "-", as [textfile.Token] does.
 func (g *Globals) ReadToken(what, path string) (string, error) {
 	raw, err := g.readSecret(what, path)
 	if err != nil {
@@ -83,7 +83,7 @@ func (g *Globals) ReadToken(what, path string) (string, error) {
 	}
 	token, err := textfile.Token(raw)
 	if err != nil {
-		return "", hint.Wrap(exit.Usagef("read the %s in %s: %v", what, path, err), "save only the token, as UTF-8 text")
+		return "", hint.Wrap(exit.Usagef("read the %s in %s: %v", what, path, err), "save only the token, on one line, as UTF-8 text")
 	}
 	if token == "" {
 		return "", exit.Usagef("the %s in %s is empty", what, path)

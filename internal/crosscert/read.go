@@ -3,10 +3,9 @@ package crosscert
 import (
 	"bytes"
 	"crypto/x509"
-	"encoding/base64"
+	"encoding/pem"
 	"errors"
 	"fmt"
-	"regexp"
 
 	"github.com/smallstep/pkcs7"
 
@@ -24,11 +23,8 @@ const (
 	maxPKCS7 = 64 << 10
 )
 
-// pemBlock is more tolerant than encoding/pem, which skips a block that is indented, damaged or not on lines of its own.
-var pemBlock = regexp.MustCompile(`(?s)-----BEGIN ([A-Z0-9 #]+)-----(.*?)(-----END [A-Z0-9 #]+-----|$)`)
-
-// Read returns the certificates in a file: PEM, DER or bare base64, each as X.509 or PKCS#7. It ignores text between
-// PEM blocks, and blocks of other types.
+// Read returns the certificates in a file: PEM or DER, each as X.509 or PKCS#7. It ignores text between PEM blocks, and blocks of
+// other types.
 func Read(data []byte) ([]*x509.Certificate, error) {
 	certs, err := read(data)
 	if err == nil && len(certs) == 0 {
@@ -44,41 +40,28 @@ func read(data []byte) ([]*x509.Certificate, error) {
 	if len(data) > MaxBytes {
 		return nil, fmt.Errorf("it is larger than %d MiB", MaxBytes>>20)
 	}
-	if len(data) > 1 && data[0] == 0x30 && data[1] >= 0x80 { // an ASN.1 sequence of more than 127 bytes
+	text := textfile.Decode(data)
+	blocks := bytes.Count(text, []byte("-----BEGIN "))
+	if blocks == 0 {
 		return readBinary(data)
 	}
-	text, _, err := textfile.Decode(data)
-	if err != nil {
-		return nil, err
-	}
-	blocks := pemBlock.FindAllSubmatch(text, -1)
-	if len(blocks) == 0 {
-		if der, err := unbase64(text); err == nil && len(der) > 0 && der[0] == 0x30 {
-			return readBinary(der)
-		}
-	}
 	var certs []*x509.Certificate
-	for i, block := range blocks {
-		switch string(block[1]) {
+	for i := range blocks {
+		block, rest := pem.Decode(text)
+		if block == nil { // pem.Decode skips a block that it cannot read
+			return nil, errors.New("a PEM block is damaged, truncated or indented, or has lost its line breaks")
+		}
+		text = rest
+		switch block.Type {
 		case "CERTIFICATE", "X509 CERTIFICATE", "PKCS7", "PKCS #7 SIGNED DATA", "CMS":
-		default:
-			continue
+			more, err := readBinary(block.Bytes) // Active Directory labels PKCS#7 as CERTIFICATE
+			if err != nil {
+				return nil, fmt.Errorf("PEM block %d: %w", i+1, err)
+			}
+			certs = append(certs, more...)
 		}
-		der, err := unbase64(block[2])
-		if err != nil || len(block[3]) == 0 {
-			return nil, fmt.Errorf("PEM block %d is damaged or truncated", i+1)
-		}
-		more, err := readBinary(der) // Active Directory labels PKCS#7 as CERTIFICATE
-		if err != nil {
-			return nil, fmt.Errorf("PEM block %d: %w", i+1, err)
-		}
-		certs = append(certs, more...)
 	}
 	return certs, nil
-}
-
-func unbase64(text []byte) ([]byte, error) {
-	return base64.StdEncoding.DecodeString(string(bytes.Join(bytes.Fields(text), nil)))
 }
 
 // readBinary reads concatenated certificates, or PKCS#7.

@@ -31,14 +31,11 @@ func TestReadAcceptsWhatCAsHandOut(t *testing.T) {
 		"PEM":                         issuing.Chain,
 		"CRLF":                        replace(issuing.Chain, "\n", "\r\n"),
 		"UTF-16":                      utf16,
-		"no line breaks":              replace(issuing.Chain, "\n", ""),
-		"indented":                    replace(issuing.Chain, "\n", "\n    "),
 		"text between blocks":         slices.Concat(openssl(issuing.Certificate, "x509 -text"), openssl(root.Certificate, "x509 -text")),
 		"a private key between":       slices.Concat(issuing.Certificate, openssl(nil, "genpkey -algorithm ed25519"), root.Certificate),
 		"DER":                         slices.Concat(der(issuing.Certificate), der(root.Certificate)),
 		"PKCS#7 in PEM":               p7,
 		"PKCS#7 in DER":               p7DER,
-		"PKCS#7 in base64":            []byte(base64.StdEncoding.EncodeToString(p7DER)),
 		"PKCS#7 labelled CERTIFICATE": replace(p7, "PKCS7", "CERTIFICATE"),
 	} {
 		certs, err := Read(data)
@@ -52,7 +49,9 @@ func TestReadAcceptsWhatCAsHandOut(t *testing.T) {
 	}{
 		"empty":         {nil, "no certificate"},
 		"only a key":    {openssl(nil, "genpkey -algorithm ed25519"), "no certificate"},
-		"truncated PEM": {issuing.Chain[:len(issuing.Chain)-100], "PEM block 2 is damaged or truncated"},
+		"truncated PEM": {issuing.Chain[:len(issuing.Chain)-100], "a PEM block is damaged"},
+		"indented":      {slices.Concat([]byte("  "), issuing.Chain), "a PEM block is damaged"},
+		"bare base64":   {[]byte(base64.StdEncoding.EncodeToString(p7DER)), "neither a certificate"},
 		"truncated DER": {p7DER[:300], "neither a certificate"},
 		"too many":      {bytes.Repeat(issuing.Chain, maxCertificates), "limit 64"},
 		"too large":     {make([]byte, MaxBytes+1), "larger than 1 MiB"},

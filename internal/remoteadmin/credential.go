@@ -82,10 +82,7 @@ func Load(path string) (*Credential, error) {
 }
 
 func parse(data []byte) (*Credential, error) {
-	text, _, err := textfile.Decode(data) // Windows PowerShell redirects output as UTF-16
-	if err != nil {
-		return nil, err
-	}
+	text := textfile.Decode(data) // Windows PowerShell redirects output as UTF-16
 	var f File
 	if json.Unmarshal(text, &f) != nil { // the error could quote a part of the key
 		return nil, errors.New("it is not a valid JSON object")
@@ -97,6 +94,7 @@ func parse(data []byte) (*Credential, error) {
 		return nil, err
 	}
 	c := &Credential{Address: f.Address}
+	var err error
 	if c.pair, err = tls.X509KeyPair([]byte(f.Certificate), []byte(f.Key)); err != nil {
 		return nil, err
 	}

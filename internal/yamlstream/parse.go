@@ -8,6 +8,8 @@ import (
 	"io"
 	"strconv"
 	"strings"
+	"unicode"
+	"unicode/utf8"
 
 	"go.yaml.in/yaml/v3"
 )
@@ -35,6 +37,17 @@ func (e *Error) Error() string { return fmt.Sprintf("line %d: %s", e.Line, e.Pro
 func TooManyValues(line int) *Error {
 	return &Error{line, fmt.Sprintf("the document has more than %d values", MaxValues), "split it into several documents, separated by ---"}
 }
+
+// NotText returns the error for a value in which U+FFFD replaces bytes that were not text.
+func NotText(n *yaml.Node) *Error {
+	return &Error{n.Line, fmt.Sprintf("the value %.80q is not UTF-8; the file may be in a Windows code page", n.Value), saveAsUTF8}
+}
+
+const saveAsUTF8 = "save the file as UTF-8"
+
+// isForbidden reports whether YAML excludes a character from documents (YAML 1.2.2, sections 5.1 and 5.2). The parser names no line
+// for a control character, and would make a byte order mark part of a key.
+func isForbidden(r rune) bool { return r == '\uFEFF' || unicode.IsControl(r) && !unicode.IsSpace(r) }
 
 // TooLarge reports whether Parse rejects the document for its size.
 func (d Document) TooLarge() bool {
@@ -64,6 +77,11 @@ func (d Document) Parse() (*yaml.Node, *Error) {
 			return nil, &Error{Line: p.line, Problem: "not JSON: " + err.Error()}
 		}
 		return root, nil
+	}
+	d.Text = bytes.TrimPrefix(d.Text, []byte("\uFEFF"))
+	if at := bytes.IndexFunc(d.Text, isForbidden); at >= 0 {
+		r, _ := utf8.DecodeRune(d.Text[at:])
+		return nil, &Error{d.from(at).Before + 1, fmt.Sprintf("not YAML: the character %U is not allowed", r), "remove it, or " + saveAsUTF8}
 	}
 	root, err := parseYAML(d.Text)
 	if err != nil {

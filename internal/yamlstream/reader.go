@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"io"
 	"strings"
+	"unicode/utf8"
 
 	"go.yaml.in/yaml/v3"
 	kubeyaml "sigs.k8s.io/yaml"
@@ -25,6 +26,8 @@ const (
 type Reader struct {
 	// MaxDepth is the limit of nesting; 0 means 100.
 	MaxDepth int
+	// Lossy reports that the input was not valid UTF-8 before it was decoded. Values that contain U+FFFD are then rejected.
+	Lossy bool
 
 	size, copies int // bytes read and values repeated so far
 }
@@ -93,6 +96,9 @@ func (r *Reader) Check(root *yaml.Node, size int) *Error {
 func (r *Reader) walk(n *yaml.Node, path []string, repeated bool) *Error {
 	if n.Kind == yaml.AliasNode {
 		n, repeated = n.Alias, true
+	}
+	if r.Lossy && strings.ContainsRune(n.Value, utf8.RuneError) {
+		return NotText(n)
 	}
 	if repeated {
 		r.copies += 1 + (len(n.Value)+len(n.Tag))/bytesPerValue

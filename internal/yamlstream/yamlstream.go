@@ -25,8 +25,11 @@ type Document struct {
 	padding int
 }
 
-// Split returns the documents of a stream, except those that have only comments.
+// Split returns the documents of a stream, except those that have only comments. Their line breaks are LF (YAML 1.2.2, section 5.4).
 func Split(text []byte) iter.Seq[Document] {
+	if bytes.ContainsRune(text, '\r') {
+		text = bytes.ReplaceAll(bytes.ReplaceAll(text, []byte("\r\n"), []byte("\n")), []byte("\r"), []byte("\n"))
+	}
 	return func(yield func(Document) bool) {
 		for before, part := range splitAtMarkers(text) {
 			if !splitJSON(Document{Text: part, Before: before}, yield) {

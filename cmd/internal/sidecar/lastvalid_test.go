@@ -90,6 +90,7 @@ func TestMistakesNameTheLineAndTheFix(t *testing.T) {
 		"service: web\nports:\n- http:80":     {"line 5: an item of ports must be a mapping", "{name: http"},
 		"service: web\nports:\n- {prot: 80}":  {`line 5: unknown field "prot"`, "did you mean"},
 		"labels:\n\ta: b":                     {"line 4: not YAML: the line is indented with a tab", "spaces"},
+		"zone: caf\xe9":                       {"line 3: the value \"caf\uFFFD\" is not UTF-8", "save the file"},
 		"zone: {{ zone }}":                    {"line 3: the line has an unrendered template", "render"},
 		"\nexcludeOutboundRanges: [10.0.0.1]": {"line 4: an item of excludeOutboundRanges must be a network", "/24"},
 		"\n\nportOffset: 50":                  {"line 5: portOffset 50", "no other sidecar"},

@@ -11,6 +11,7 @@ import (
 	"slices"
 	"strings"
 	"time"
+	"unicode/utf8"
 
 	"go.yaml.in/yaml/v3"
 
@@ -25,15 +26,12 @@ func parse(name string, raw []byte) (File, error) {
 	if len(raw) > maxFile {
 		return File{}, errors.New("the file is larger than 1 MiB")
 	}
-	text, _, err := textfile.Decode(raw)
-	if err != nil {
-		return File{}, err
-	}
+	text, reader := textfile.Decode(raw), yamlstream.Reader{Lossy: !utf8.Valid(raw)}
 	var root *yaml.Node
 	for document := range yamlstream.Split(text) {
 		node, syntax := document.Parse()
 		if syntax == nil {
-			syntax = new(yamlstream.Reader).Check(node, len(text))
+			syntax = reader.Check(node, len(text))
 		}
 		switch {
 		case syntax != nil:

@@ -56,16 +56,12 @@ type editor func(inject.Request) (inject.Decision, error)
 
 // editAll is Inject with any editor.
 func editAll(documents []byte, edit editor) (out []byte, results []Result, err error) {
-	text, lossy, err := textfile.Decode(documents)
-	if err != nil {
-		return nil, nil, hint.Wrap(err, saveAsUTF8)
-	}
-	n, reader := 0, &yamlstream.Reader{}
-	for document := range yamlstream.Split(text) {
+	n, reader := 0, &yamlstream.Reader{Lossy: !utf8.Valid(documents)}
+	for document := range yamlstream.Split(textfile.Decode(documents)) {
 		n++
 		parts, isList := partsOf(document)
 		for _, part := range parts {
-			changed, of, err := one(reader, part, isList, lossy, edit)
+			changed, of, err := one(reader, part, isList, edit)
 			if err != nil {
 				return nil, nil, fmt.Errorf("document %d: %w", n, err)
 			}
@@ -87,8 +83,6 @@ func partsOf(document yamlstream.Document) (parts []yamlstream.Document, isList 
 	return []yamlstream.Document{document}, false
 }
 
-const saveAsUTF8 = "save the file as UTF-8"
-
 // appendDocument adds documents to a YAML stream, with one separator line before them unless they are the first.
 func appendDocument(stream, document []byte) []byte {
 	if rest, marked := bytes.CutPrefix(document, []byte("---")); marked && len(rest) > 0 && strings.IndexByte(" \t\n", rest[0]) >= 0 {
@@ -106,8 +100,8 @@ func appendDocument(stream, document []byte) []byte {
 	return stream
 }
 
-// one is Inject of one document or item. lossy reports that U+FFFD replaces bytes that were not UTF-8.
-func one(reader *yamlstream.Reader, document yamlstream.Document, isItem, lossy bool, edit editor) ([]byte, []Result, error) {
+// one is Inject of one document or item.
+func one(reader *yamlstream.Reader, document yamlstream.Document, isItem bool, edit editor) ([]byte, []Result, error) {
 	text, err := reader.JSON(document)
 	if exceeded, ok := errors.AsType[*yamlstream.Error](err); ok {
 		return nil, nil, hint.Wrap(exceeded, exceeded.Fix)
@@ -116,9 +110,6 @@ func one(reader *yamlstream.Reader, document yamlstream.Document, isItem, lossy 
 			return nil, nil, hint.Wrap(explained, explained.Fix)
 		}
 		return nil, nil, err
-	}
-	if lossy && bytes.ContainsRune(text, utf8.RuneError) {
-		return nil, nil, hint.Wrap(errors.New("a value is not UTF-8; the file may be in a Windows code page"), saveAsUTF8)
 	}
 	var object map[string]any
 	if err := kubejson.Unmarshal(text, &object); err != nil {

@@ -5,6 +5,8 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+
+	"isthmus.dev/isthmus/internal/textfile"
 )
 
 // directive is one line of a Corefile, with the block that the line opens. At the top level it is a server block, a snippet or an import.
@@ -26,7 +28,7 @@ func parse(text string) ([]directive, error) {
 			inner.block, words = append(inner.block, directive{words: words}), nil
 		}
 	}
-	for _, t := range token.FindAllString(strings.TrimPrefix(text, "\ufeff"), -1) {
+	for _, t := range token.FindAllString(string(textfile.Decode([]byte(text))), -1) {
 		switch {
 		case t[0] == '#':
 		case t == "\n":
