@@ -34,14 +34,11 @@ func parseValues(raw []byte) (map[string]any, error) {
 func parseDocument(reader *yamlstream.Reader, document yamlstream.Document) (map[string]any, error) {
 	var values map[string]any
 	root, err := reader.Node(document)
-	if exceeded, ok := errors.AsType[*yamlstream.Error](err); ok {
-		return nil, hint.Wrap(exceeded, exceeded.Fix+"; docs/reference/helm-values.md lists the keys and their types")
+	if unreadable, ok := errors.AsType[*yamlstream.Error](err); ok {
+		return nil, hint.Wrap(unreadable, unreadable.Fix+"; docs/reference/helm-values.md lists the keys and their types")
 	}
-	if err == nil {
-		err = yamlstream.Unmarshal(document.Text, &values)
-	}
-	if err != nil {
-		return nil, explainValues(document, err)
+	if err := yamlstream.Unmarshal(document.Text, &values); err != nil {
+		return nil, explainValues(root, err)
 	}
 	image, _ := values["image"].(map[string]any)
 	if _, numeric := image["tag"].(float64); numeric {

@@ -1,7 +1,6 @@
 package chart
 
 import (
-	"cmp"
 	"fmt"
 
 	yamlv3 "go.yaml.in/yaml/v3"
@@ -11,11 +10,7 @@ import (
 )
 
 // explainValues replaces the error of Helm's parser with the line of the mistake and a fix, where it can find them.
-func explainValues(document yamlstream.Document, err error) error {
-	root, syntax := document.Parse()
-	if syntax != nil {
-		return hint.Wrap(syntax, cmp.Or(syntax.Fix, "check the indentation, quotes and brackets in that line and the one before it"))
-	}
+func explainValues(root *yamlv3.Node, err error) error {
 	if root.Kind != yamlv3.MappingNode {
 		return hint.Wrap(fmt.Errorf("line %d: the values must be a mapping", root.Line), "write NAME: VALUE, with a space after the colon")
 	}

@@ -10,8 +10,7 @@ import (
 
 func TestValuesMistakesNameTheLineAndTheFix(t *testing.T) {
 	for text, want := range map[string]string{
-		"image:\n\ttag: a\n":         "line 2: not YAML: the line is indented with a tab",
-		"```yaml\nprofile: eks\n```": "line 1: not YAML: the line is a Markdown code fence",
+		"image:\n\ttag: a\n":         "line 2: not YAML: found character that cannot start any token",
 		"profile: eks\n---\n- a\n":   "line 3: the values must be a mapping",
 		"image:\n  tag: caf\xe9\n":   "line 2: the value \"caf\uFFFD\" is not UTF-8",
 		"# values\nprofile=eks\n":    "line 2: the values must be a mapping",

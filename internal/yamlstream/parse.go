@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"regexp"
 	"strconv"
 	"strings"
 	"unicode"
@@ -24,11 +25,22 @@ const (
 	maxJSONDepth = 1000
 )
 
+// Mistakes that yield valid YAML with an unintended meaning, and their fixes.
+const (
+	NoBreakSpace    = "the line has no-break spaces (U+00A0) where YAML needs spaces, as in text copied from a web page"
+	NoBreakSpaceFix = "replace them with ordinary spaces"
+	Template        = "the line has an unrendered template ({{ … }})"
+	TemplateFix     = "render the file first, for example with helm template"
+)
+
+// syntaxFix fits any syntax error. The parser often reports the line where the enclosing value starts.
+const syntaxFix = "check the quotes, brackets and indentation (spaces, not tabs) near that line"
+
 // Error describes a document that cannot be read.
 type Error struct {
 	Line    int // in the stream, from 1
 	Problem string
-	Fix     string // empty if the cause is unknown
+	Fix     string
 }
 
 func (e *Error) Error() string { return fmt.Sprintf("line %d: %s", e.Line, e.Problem) }
@@ -62,7 +74,7 @@ func (d Document) TooLarge() bool {
 }
 
 // Parse returns the document's root node, with aliases and merge keys unresolved. An empty document is a null node.
-// A caller that follows aliases must limit them, as [Reader.Check] does.
+// A caller that follows aliases must limit them, as [Reader.Node] does.
 func (d Document) Parse() (*yaml.Node, *Error) {
 	if d.TooLarge() {
 		return nil, TooManyValues(d.Before + 1)
@@ -74,7 +86,7 @@ func (d Document) Parse() (*yaml.Node, *Error) {
 			err = errors.New("text follows the value")
 		}
 		if err != nil {
-			return nil, &Error{Line: p.line, Problem: "not JSON: " + err.Error()}
+			return nil, &Error{p.line, "not JSON: " + err.Error(), syntaxFix}
 		}
 		return root, nil
 	}
@@ -83,9 +95,9 @@ func (d Document) Parse() (*yaml.Node, *Error) {
 		r, _ := utf8.DecodeRune(d.Text[at:])
 		return nil, &Error{d.from(at).Before + 1, fmt.Sprintf("not YAML: the character %U is not allowed", r), "remove it, or " + saveAsUTF8}
 	}
-	root, err := parseYAML(d.Text)
+	root, err := d.parseYAML()
 	if err != nil {
-		return nil, d.explain(err)
+		return nil, d.syntaxError(err)
 	}
 	shiftLines(root, d.Before)
 	if d.item && len(root.Content) == 1 {
@@ -94,12 +106,23 @@ func (d Document) Parse() (*yaml.Node, *Error) {
 	return root, nil
 }
 
-func parseYAML(text []byte) (root *yaml.Node, err error) {
+// parserMessage matches every error of the YAML parser, which has no field for the line.
+var parserMessage = regexp.MustCompile(`(?s)^(?:yaml: )?(?:line (\d+): )?(.*)`)
+
+// syntaxError returns the parser's message with its line in the stream, or else with the document's first line.
+func (d Document) syntaxError(err error) *Error {
+	match := parserMessage.FindStringSubmatch(err.Error())
+	line, _ := strconv.Atoi(match[1])
+	return &Error{d.Before + max(1, line), "not YAML: " + match[2], syntaxFix}
+}
+
+func (d Document) parseYAML() (root *yaml.Node, err error) {
 	defer func() { // the parser panics on some malformed input
 		if p := recover(); p != nil {
 			err = fmt.Errorf("%v", p)
 		}
 	}()
+	text := d.Text
 	// The parser accepts only the directive for YAML 1.1.
 	if rest, ok := bytes.CutPrefix(text, []byte("%YAML 1.2")); ok {
 		text = append([]byte("%YAML 1.1"), rest...)
@@ -111,6 +134,9 @@ func parseYAML(text []byte) (root *yaml.Node, err error) {
 	}
 	if len(document.Content) == 0 {
 		return &yaml.Node{Kind: yaml.ScalarNode, Tag: "!!null", Line: 1}, nil
+	}
+	if d.firstOnly {
+		return document.Content[0], nil
 	}
 	switch err := decoder.Decode(&next); {
 	case err == nil:

@@ -1,11 +1,8 @@
 package yamlstream
 
 import (
-	"bytes"
 	"cmp"
-	"errors"
 	"fmt"
-	"io"
 	"strings"
 	"unicode/utf8"
 
@@ -33,11 +30,13 @@ type Reader struct {
 }
 
 // ToJSON converts the first document of text as kubectl does.
-func ToJSON(text []byte) ([]byte, error) { return new(Reader).JSON(Document{Text: text}) }
+func ToJSON(text []byte) ([]byte, error) {
+	return new(Reader).JSON(Document{Text: text, firstOnly: true})
+}
 
 // Unmarshal decodes the first document of text as kubectl and Helm do, by the JSON names of the fields.
 func Unmarshal(text []byte, into any, options ...kubeyaml.JSONOpt) error {
-	if _, err := new(Reader).Node(Document{Text: text}); err != nil {
+	if _, err := new(Reader).Node(Document{Text: text, firstOnly: true}); err != nil {
 		return err
 	}
 	return kubeyaml.Unmarshal(text, into, options...)
@@ -58,38 +57,17 @@ func (r *Reader) JSON(d Document) ([]byte, error) {
 	return text, err
 }
 
-// Node returns the root of a document that is within the limits. If it exceeds one, the error is an [*Error].
-func (r *Reader) Node(d Document) (root *yaml.Node, err error) {
-	if d.TooLarge() {
-		return nil, TooManyValues(d.Before + 1)
-	}
-	defer func() { // the parser panics on some malformed input
-		if p := recover(); p != nil {
-			err = fmt.Errorf("yaml: %v", p)
-		}
-	}()
-	root = new(yaml.Node)
-	if d.JSON {
-		root, err = newJSONParser(d).value(maxJSONDepth)
-	} else if err = yaml.NewDecoder(bytes.NewReader(d.Text)).Decode(root); errors.Is(err, io.EOF) {
-		return root, nil
-	} else if err == nil {
-		root = root.Content[0]
-		shiftLines(root, d.Before)
+// Node returns the root of a document that is well-formed and within the limits. Otherwise the error is an [*Error].
+func (r *Reader) Node(d Document) (*yaml.Node, error) {
+	root, err := d.Parse()
+	if err == nil {
+		r.size += len(d.Text)
+		err = r.walk(root, make([]string, 0, defaultDepth+1), false)
 	}
 	if err != nil {
 		return nil, err
 	}
-	if exceeded := r.Check(root, len(d.Text)); exceeded != nil {
-		return nil, exceeded
-	}
 	return root, nil
-}
-
-// Check applies the limits to the result of [Document.Parse] for size bytes.
-func (r *Reader) Check(root *yaml.Node, size int) *Error {
-	r.size += size
-	return r.walk(root, make([]string, 0, defaultDepth+1), false)
 }
 
 // walk visits n as if aliases were expanded. path has the key of each level above n, or "" for a list.

@@ -26,7 +26,8 @@ func TestReaderLimitsDepthAndAliases(t *testing.T) {
 		{"a cycle", "&a [*a]", "nested more than 100 levels"},
 		{"the deepest nesting", nested(defaultDepth + 1), ""},
 		{"deeper nesting", "a: {b: " + nested(9000) + "}", `line 1: the value "a.b." is nested more than 100 levels`},
-		{"a syntax error", "a: [", "yaml: line 1"},
+		{"a syntax error", "a: [", "line 1: not YAML"},
+		{"only the first document is read", "\uFEFFa: 1\n---\nb: 2", ""},
 	} {
 		_, converted := ToJSON([]byte(c.text))
 		for _, err := range []error{converted, Unmarshal([]byte(c.text), new(any))} {

@@ -21,6 +21,8 @@ type Document struct {
 	JSON bool
 	// item reports that Text is a YAML sequence whose only element is the document.
 	item bool
+	// firstOnly reports that Text may continue with more documents, which are ignored.
+	firstOnly bool
 	// padding is the number of empty lines that replace the items of a list. They cost the parser no memory.
 	padding int
 }

@@ -37,25 +37,14 @@ func TestSplitCountsLinesFromTheStart(t *testing.T) {
 	}
 }
 
-func TestSyntaxErrorsNameLineAndCause(t *testing.T) {
+func TestSyntaxErrorsNameTheLineInTheStream(t *testing.T) {
 	for in, want := range map[string]string{
-		"a:\n\tb: 1\n":                               "line 4: not YAML: the line is indented with a tab",
-		"a:\n  b: c\n\td: 1\n":                       "line 5: not YAML: the line is indented with a tab",
-		"a:\n  b: c\n\t\n  d: 1\n":                   "line 5: not YAML: the line is indented with a tab",
-		"a: |\n  x\n  \ty\nb: @\n":                   "line 6: not YAML: found character that cannot start any token",
-		"a:\n  b: 1\n\u00a0\u00a0- c\n":              "line 5: not YAML: the line has no-break spaces",
-		"a:\u00a01\nb: 2\n":                          "line 3: not YAML: the line has no-break spaces",
-		"```yaml\na: 1\n```\n":                       "line 3: not YAML: the line is a Markdown code fence",
-		"// a\n{\n\"a\": 1}\n":                       "line 3: not JSON: JSON has no comments",
-		"hosts:\n- *.example.com\n":                  "line 4: not YAML: an unquoted * starts a YAML alias",
-		"a: 1\nb: *c\n":                              "line 4: not YAML: alias *c has no anchor",
-		"a: 1\n{{- if .Values.b }}\nb: 1\n":          "line 4: not YAML: the line has an unrendered template",
-		"a: 1\n<<<<<<< HEAD\nb: 1\n=======\n":        "line 4: not YAML: the file has a merge conflict marker",
+		"a:\n\tb: 1\n":                               "line 4: not YAML: found character that cannot start any token",
+		"a: 1\nb: *c\n":                              "line 2: not YAML: unknown anchor 'c'",
+		"a: 1\u2028---\u2028b: 2\n":                  "line 4: not YAML: a document marker must follow a newline",
+		"{\"a\": 1}\n{\"b\": [\n":                    "line 4: not YAML: did not find expected node content",
 		"a: 1\nb: \x1b[0m\n":                         "line 4: not YAML: the character U+001B is not allowed",
 		"\uFEFFa: 1\n":                               "line 3: not YAML: the character U+FEFF is not allowed",
-		"{\n\t\"a\": 1\n\t\"b\": 2\n}":               "line 5: not JSON: invalid character",
-		"{\"a\": 1},\n{\"b\": 2}":                    "line 3: not JSON: invalid character ','",
-		"{\"a\": 1}\n{\"b\": [\n":                    "line 4: not JSON: the object that starts here is not closed",
 		"{\"a\":" + nested(maxJSONDepth) + "}\n":     "line 3: not JSON: nested deeper",
 		"a: [" + strings.Repeat("a,", 1<<20) + "]\n": "line 2: the document has more than 200000 values",
 	} {

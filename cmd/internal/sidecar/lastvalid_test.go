@@ -89,7 +89,7 @@ func TestMistakesNameTheLineAndTheFix(t *testing.T) {
 		"inboundPorts: [0100]":                {"line 3: YAML does not read 0100 as a decimal", "leading zero"},
 		"service: web\nports:\n- http:80":     {"line 5: an item of ports must be a mapping", "{name: http"},
 		"service: web\nports:\n- {prot: 80}":  {`line 5: unknown field "prot"`, "did you mean"},
-		"labels:\n\ta: b":                     {"line 4: not YAML: the line is indented with a tab", "spaces"},
+		"labels:\n\ta: b":                     {"line 4: not YAML: found character that cannot start any token", "spaces"},
 		"zone: caf\xe9":                       {"line 3: the value \"caf\uFFFD\" is not UTF-8", "save the file"},
 		"zone: {{ zone }}":                    {"line 3: the line has an unrendered template", "render"},
 		"\nexcludeOutboundRanges: [10.0.0.1]": {"line 4: an item of excludeOutboundRanges must be a network", "/24"},

@@ -29,13 +29,10 @@ func parse(name string, raw []byte) (File, error) {
 	text, reader := textfile.Decode(raw), yamlstream.Reader{Lossy: !utf8.Valid(raw)}
 	var root *yaml.Node
 	for document := range yamlstream.Split(text) {
-		node, syntax := document.Parse()
-		if syntax == nil {
-			syntax = reader.Check(node, len(text))
-		}
-		switch {
-		case syntax != nil:
-			return File{}, hint.Wrap(syntax, cmp.Or(syntax.Fix, "check the indentation, quotes and brackets in that line and the one before it"))
+		node, err := reader.Node(document)
+		switch unreadable, ok := errors.AsType[*yamlstream.Error](err); {
+		case ok:
+			return File{}, hint.Wrap(unreadable, unreadable.Fix)
 		case root != nil:
 			return File{}, mistake(node, "keep one document; each sidecar has its own file", "the file has more than one YAML document")
 		}

@@ -103,12 +103,9 @@ func appendDocument(stream, document []byte) []byte {
 // one is Inject of one document or item.
 func one(reader *yamlstream.Reader, document yamlstream.Document, isItem bool, edit editor) ([]byte, []Result, error) {
 	text, err := reader.JSON(document)
-	if exceeded, ok := errors.AsType[*yamlstream.Error](err); ok {
-		return nil, nil, hint.Wrap(exceeded, exceeded.Fix)
+	if unreadable, ok := errors.AsType[*yamlstream.Error](err); ok {
+		return nil, nil, hint.Wrap(unreadable, unreadable.Fix)
 	} else if err != nil {
-		if _, explained := document.Parse(); explained != nil && !document.TooLarge() {
-			return nil, nil, hint.Wrap(explained, explained.Fix)
-		}
 		return nil, nil, err
 	}
 	var object map[string]any

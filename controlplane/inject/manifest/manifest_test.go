@@ -131,7 +131,7 @@ func TestInjectReadsFilesAsKubectlDoes(t *testing.T) {
 			t.Errorf("%s: %d sidecars, error %v; want %d and %q in:\n%s", c.why, n, err, c.sidecars, c.kept, out)
 		}
 	}
-	for in, want := range map[string]string{"a: 1\n---\nspec:\n\tb: 1\n": "line 4: not YAML: the line is indented with a tab", "a: 1\nb: caf\xe9\n": "line 2: the value"} {
+	for in, want := range map[string]string{"a: 1\n---\nspec:\n\tb: 1\n": "line 4: not YAML: found character that cannot start any token", "a: 1\nb: caf\xe9\n": "line 2: the value"} {
 		if _, _, err := Inject([]byte(in), inject.Config{}); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%q: %v, want %q", in, err, want)
 		}
