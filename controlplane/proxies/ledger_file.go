@@ -17,6 +17,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	"isthmus.dev/isthmus/controlplane/world"
+	"isthmus.dev/isthmus/internal/atomicfile"
 	"isthmus.dev/isthmus/internal/bell"
 	"isthmus.dev/isthmus/internal/hint"
 	"isthmus.dev/isthmus/internal/quota"
@@ -286,12 +287,7 @@ func (l *Ledger) rewrite(next *leaves) (err error) {
 	if err := os.Rename(l.path+".new", l.path); err != nil {
 		return err
 	}
-	folder, err := os.Open(filepath.Dir(l.path))
-	if err != nil {
-		return err
-	}
-	defer folder.Close()
-	if err := folder.Sync(); err != nil {
+	if err := atomicfile.SyncDir(filepath.Dir(l.path)); err != nil {
 		return err
 	}
 	l.file, l.lines = f, next.size+1

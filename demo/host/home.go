@@ -19,6 +19,7 @@ import (
 
 	"isthmus.dev/isthmus/demo/control"
 	"isthmus.dev/isthmus/demo/process"
+	"isthmus.dev/isthmus/internal/atomicfile"
 	"isthmus.dev/isthmus/internal/exit"
 	"isthmus.dev/isthmus/internal/hint"
 )
@@ -142,11 +143,7 @@ func (h Home) write(r record) error {
 	if err != nil {
 		return fmt.Errorf("write the demo's state file: %w", err)
 	}
-	path := filepath.Join(h.Dir, recordName)
-	if err := os.WriteFile(path+".new", append(b, '\n'), 0o600); err != nil {
-		return fmt.Errorf("write the demo's state file: %w", err)
-	}
-	if err := os.Rename(path+".new", path); err != nil {
+	if err := atomicfile.Write(filepath.Join(h.Dir, recordName), append(b, '\n'), 0o600); err != nil {
 		return fmt.Errorf("write the demo's state file: %w", err)
 	}
 	return nil

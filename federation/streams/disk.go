@@ -12,6 +12,7 @@ import (
 
 	pb "isthmus.dev/isthmus/api/catalogue"
 	"isthmus.dev/isthmus/federation/catalog"
+	"isthmus.dev/isthmus/internal/atomicfile"
 )
 
 // disk is a folder (0700) of catalogues, one file (0600) each, replaced as a whole. They are not secret, but who could
@@ -23,14 +24,8 @@ func (d disk) open() error {
 	if err := os.MkdirAll(d.path, 0o700); err != nil {
 		return fmt.Errorf("open directory of catalogues: %w", err)
 	}
-	left, err := filepath.Glob(filepath.Join(d.path, ".writing-*"))
-	if err != nil {
+	if err := atomicfile.Clean(d.path); err != nil {
 		return fmt.Errorf("open directory of catalogues: %w", err)
-	}
-	for _, f := range left {
-		if err := os.Remove(f); err != nil && !errors.Is(err, fs.ErrNotExist) {
-			return fmt.Errorf("open directory of catalogues: %w", err)
-		}
 	}
 	return nil
 }
@@ -62,11 +57,7 @@ func (d disk) write(name string, h *catalog.Holding, durable bool) (err error) {
 	if err := os.Rename(f.Name(), filepath.Join(d.path, name)); err != nil || !durable {
 		return err
 	}
-	folder, err := os.Open(d.path)
-	if err != nil {
-		return err
-	}
-	return errors.Join(folder.Sync(), folder.Close())
+	return atomicfile.SyncDir(d.path)
 }
 
 // read gives one catalogue, not verified. A missing one is fs.ErrNotExist.

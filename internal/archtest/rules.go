@@ -114,7 +114,9 @@ var Rules = []Rule{
 		Reach:    Own,
 		Forbidden: func(_, path string) bool {
 			return isOwn(path) && !matchesAny(relative(path), vocabulary) &&
-				!matchesAny(relative(path), []string{"api/...", "trust/...", "internal/hint", "internal/backoff", "internal/passphrase"})
+				!matchesAny(relative(path), []string{
+					"api/...", "trust/...", "internal/atomicfile", "internal/hint", "internal/backoff", "internal/passphrase",
+				})
 		},
 	},
 	{

@@ -86,7 +86,7 @@ func TestEnrollment(t *testing.T) {
 
 // killedEnrollments kills the command shortly after each file that it creates. Repeating it must always complete it.
 func killedEnrollments(t *testing.T, cp, node *Machine) {
-	for _, trigger := range []string{".writing", "killed.pending", "killed.json"} {
+	for _, trigger := range []string{".killed.pending*", "killed.pending", "killed.json"} {
 		for _, delay := range []string{"0", "0.002", "0.005", "0.01"} {
 			token := cp.Run(t, "isthmus machine token create -n shop")
 			node.Run(t, fmt.Sprintf(`enroll='isthmus machine enroll --name killed --token %s'

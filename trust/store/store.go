@@ -17,6 +17,7 @@ import (
 	"strings"
 	"syscall"
 
+	"isthmus.dev/isthmus/internal/atomicfile"
 	"isthmus.dev/isthmus/internal/hint"
 )
 
@@ -37,7 +38,7 @@ type Dir struct {
 // written is removed: it was never part of the state.
 func Open(path string) (*Dir, error) {
 	if err := os.Mkdir(path, 0o700); err == nil {
-		if err := syncDir(filepath.Dir(path)); err != nil {
+		if err := atomicfile.SyncDir(filepath.Dir(path)); err != nil {
 			return nil, err
 		}
 	} else if !errors.Is(err, fs.ErrExist) {
@@ -50,16 +51,8 @@ func Open(path string) (*Dir, error) {
 	if err := check(path, info, fs.ModeDir, 0o700); err != nil {
 		return nil, err
 	}
-	entries, err := os.ReadDir(path)
-	if err != nil {
-		return nil, fmt.Errorf("open the secrets directory: %w", err)
-	}
-	for _, e := range entries {
-		if strings.HasPrefix(e.Name(), tempPrefix) {
-			if err := os.Remove(filepath.Join(path, e.Name())); err != nil && !errors.Is(err, fs.ErrNotExist) {
-				return nil, fmt.Errorf("remove half-written file: %w", err)
-			}
-		}
+	if err := atomicfile.Clean(path); err != nil {
+		return nil, fmt.Errorf("remove half-written files: %w", err)
 	}
 	return &Dir{path: path}, nil
 }
@@ -121,27 +114,21 @@ func (d *Dir) Write(name string, data []byte) (err error) {
 	return d.write(name, data)
 }
 
+// write does not use [atomicfile.Write], because the name of a gateway's secret can be too long for it.
 func (d *Dir) write(name string, data []byte) error {
 	f, err := os.CreateTemp(d.path, tempPrefix) // 0600, a new file
 	if err != nil {
 		return err
 	}
 	defer os.Remove(f.Name()) // fails once renamed, as it should
-	if _, err := f.Write(data); err != nil {
-		f.Close()
-		return err
-	}
-	if err := f.Sync(); err != nil {
-		f.Close()
-		return err
-	}
-	if err := f.Close(); err != nil {
+	_, err = f.Write(data)
+	if err := errors.Join(err, f.Sync(), f.Close()); err != nil {
 		return err
 	}
 	if err := os.Rename(f.Name(), d.Path(name)); err != nil {
 		return err
 	}
-	return syncDir(d.path)
+	return atomicfile.SyncDir(d.path)
 }
 
 // WriteError says which file could not be written. A full disk has the code disk_full and a hint. Of nil it is nil.
@@ -173,7 +160,7 @@ func (d *Dir) remove(name string) error {
 	if err := os.Remove(d.Path(name)); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return fmt.Errorf("remove secret: %w", err)
 	}
-	return syncDir(d.path)
+	return atomicfile.SyncDir(d.path)
 }
 
 // List gives the names of the files, sorted.
@@ -221,14 +208,4 @@ func check(path string, info fs.FileInfo, kind, most fs.FileMode) error {
 
 func symlinkError(path string) error {
 	return hint.Wrapf(fmt.Errorf("secret %s is a symbolic link", path), "replace the link with the file itself, with mode 0600: %s", path)
-}
-
-// syncDir makes a rename or a new entry of the folder durable.
-func syncDir(path string) error {
-	d, err := os.Open(path)
-	if err != nil {
-		return err
-	}
-	defer d.Close()
-	return d.Sync()
 }

@@ -21,6 +21,7 @@ import (
 
 	"isthmus.dev/isthmus/api/admin"
 	"isthmus.dev/isthmus/api/rpc/adminrpc"
+	"isthmus.dev/isthmus/internal/atomicfile"
 	"isthmus.dev/isthmus/internal/exit"
 	"isthmus.dev/isthmus/internal/hint"
 	"isthmus.dev/isthmus/mesh"
@@ -197,24 +198,16 @@ func lock(dir string) (unlock func(), err error) {
 	return func() { f.Close() }, nil
 }
 
-// write replaces a file atomically. It needs the lock, because the temporary file's name is fixed.
+// write replaces a file atomically. It needs the lock, because it removes what a killed command left.
 func write(path string, e Enrollment, uid, gid int) error {
 	raw, err := json.MarshalIndent(e, "", "  ")
 	if err != nil {
 		return err
 	}
-	temporary := filepath.Join(filepath.Dir(path), ".writing")
-	_ = os.Remove(temporary) // left by a kill, possibly with another owner
-	f, err := os.OpenFile(temporary, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o600)
-	if err != nil {
+	if err := atomicfile.Clean(filepath.Dir(path)); err != nil {
 		return err
 	}
-	defer os.Remove(temporary)
-	_, err = f.Write(append(raw, '\n'))
-	if err := errors.Join(err, f.Chown(uid, gid), f.Sync(), f.Close()); err != nil {
-		return err
-	}
-	return rename(temporary, path)
+	return atomicfile.WriteOwned(path, append(raw, '\n'), 0o600, uid, gid)
 }
 
 // rename renames a file within its directory, durably.
@@ -222,9 +215,5 @@ func rename(from, to string) error {
 	if err := os.Rename(from, to); err != nil {
 		return err
 	}
-	dir, err := os.Open(filepath.Dir(to))
-	if err != nil {
-		return err
-	}
-	return errors.Join(dir.Sync(), dir.Close())
+	return atomicfile.SyncDir(filepath.Dir(to))
 }

@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strings"
 
+	"isthmus.dev/isthmus/internal/atomicfile"
 	"isthmus.dev/isthmus/internal/hint"
 )
 
@@ -86,23 +87,7 @@ func replace(path string, text []byte) error {
 	if err := errors.Join(os.MkdirAll(dir, 0o755), os.Chmod(dir, 0o755)); err != nil {
 		return err
 	}
-	out, err := os.CreateTemp(dir, ".writing")
-	if err != nil {
-		return err
-	}
-	defer func() { _ = os.Remove(out.Name()) }() // gone after the rename
-	_, err = out.Write(text)
-	if err := errors.Join(err, out.Chmod(0o644), out.Sync(), out.Close()); err != nil {
-		return err
-	}
-	if err := os.Rename(out.Name(), path); err != nil {
-		return err
-	}
-	parent, err := os.Open(dir)
-	if err != nil {
-		return err
-	}
-	return errors.Join(parent.Sync(), parent.Close())
+	return atomicfile.Write(path, text, 0o644)
 }
 
 // Names returns the sidecars that have a file in dir or a last valid copy, sorted.

@@ -13,6 +13,7 @@ import (
 	"isthmus.dev/isthmus/controlplane/internal/platform"
 	"isthmus.dev/isthmus/controlplane/internal/restored"
 	"isthmus.dev/isthmus/controlplane/succession"
+	"isthmus.dev/isthmus/internal/atomicfile"
 	"isthmus.dev/isthmus/internal/backup"
 	"isthmus.dev/isthmus/trust/ca"
 )
@@ -66,15 +67,7 @@ func (c *cluster) finishRestore(ctx context.Context) error {
 		return err
 	}
 	c.Log.Info("restored from a backup", "backup", c.restored.Backup)
-	return syncDirectory(c.Dir)
-}
-
-func syncDirectory(path string) error {
-	dir, err := os.Open(path)
-	if err != nil {
-		return err
-	}
-	return errors.Join(dir.Sync(), dir.Close())
+	return atomicfile.SyncDir(c.Dir)
 }
 
 // afterRestore makes a restored control plane the successor of the lost one, as a new leader is on Kubernetes.

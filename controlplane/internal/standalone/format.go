@@ -7,6 +7,7 @@ import (
 	"os"
 	"path/filepath"
 
+	"isthmus.dev/isthmus/internal/atomicfile"
 	"isthmus.dev/isthmus/internal/dataformat"
 	"isthmus.dev/isthmus/trust/store"
 )
@@ -27,16 +28,5 @@ func claimDirectory(dir string) error {
 
 // replaceFile writes a file of the data directory atomically and durably.
 func replaceFile(path string, data []byte) error {
-	f, err := os.OpenFile(path+".new", os.O_WRONLY|os.O_CREATE|os.O_TRUNC|os.O_SYNC, 0o600)
-	if err == nil {
-		_, err = f.Write(data)
-		err = errors.Join(err, f.Close())
-	}
-	if err == nil {
-		err = os.Rename(path+".new", path)
-	}
-	if err == nil {
-		err = syncDirectory(filepath.Dir(path))
-	}
-	return store.WriteError(path, err)
+	return store.WriteError(path, atomicfile.Write(path, data, 0o600))
 }

@@ -13,6 +13,7 @@ import (
 	"github.com/vishvananda/netns"
 
 	"isthmus.dev/isthmus/cmd/isthmus-proxy/internal/netconf"
+	"isthmus.dev/isthmus/internal/atomicfile"
 	"isthmus.dev/isthmus/internal/backoff"
 	"isthmus.dev/isthmus/internal/hint"
 )
@@ -116,11 +117,7 @@ func (a *agent) setStatus(problem error) {
 	if current, err := os.ReadFile(a.statusFile); err == nil && string(current) == text {
 		return
 	}
-	err := os.WriteFile(a.statusFile+".new", []byte(text), 0o644)
-	if err == nil {
-		err = os.Rename(a.statusFile+".new", a.statusFile)
-	}
-	if err != nil {
+	if err := atomicfile.Write(a.statusFile, []byte(text), 0o644); err != nil {
 		a.log.Error("cannot write the status file", "err", err)
 	}
 }

@@ -10,6 +10,7 @@ import (
 	"path/filepath"
 	"syscall"
 
+	"isthmus.dev/isthmus/internal/atomicfile"
 	"isthmus.dev/isthmus/internal/hint"
 )
 
@@ -60,11 +61,7 @@ func commit(staged, target string) error {
 	if err := os.Rename(staged, target); err != nil {
 		return errors.Join(err, remove(staged))
 	}
-	dir, err := os.Open(filepath.Dir(target))
-	if err != nil {
-		return err
-	}
-	return errors.Join(dir.Sync(), dir.Close())
+	return atomicfile.SyncDir(filepath.Dir(target))
 }
 
 func remove(path string) error {

@@ -11,6 +11,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"isthmus.dev/isthmus/internal/atomicfile"
 	"isthmus.dev/isthmus/trust/store"
 )
 
@@ -78,11 +79,7 @@ func (s stateDir) planForwarding(ownVeth string) (enable, restrict []string, err
 // enableForwarding carries out a plan whose rules are installed. It needs the state directory's lock.
 func (s stateDir) enableForwarding(enable, restrict []string) error {
 	file := s.forwardingFile()
-	err := os.WriteFile(file+".new", []byte(strings.Join(restrict, "\n")), 0o600)
-	if err == nil {
-		err = os.Rename(file+".new", file)
-	}
-	if err != nil {
+	if err := atomicfile.Write(file, []byte(strings.Join(restrict, "\n")), 0o600); err != nil {
 		return store.WriteError(file, err)
 	}
 	return setForwarding(enable, "1")

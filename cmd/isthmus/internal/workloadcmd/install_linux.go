@@ -22,6 +22,7 @@ import (
 	"isthmus.dev/isthmus/cmd/internal/capture"
 	"isthmus.dev/isthmus/cmd/internal/machine"
 	"isthmus.dev/isthmus/cmd/internal/sidecar"
+	"isthmus.dev/isthmus/internal/atomicfile"
 	"isthmus.dev/isthmus/internal/backoff"
 	"isthmus.dev/isthmus/internal/hint"
 	"isthmus.dev/isthmus/internal/output"
@@ -65,19 +66,13 @@ func lockSidecars() (unlock func(), err error) {
 	return func() { lock.Close() }, nil
 }
 
-// writeFile writes a sidecar's file atomically. It needs the lock, because the temporary file's name is fixed.
+// writeFile writes a sidecar's file atomically. It needs the lock, because it removes what a killed command left.
 func writeFile(f sidecar.File) error {
-	path, temporary := sidecar.Path(machine.SidecarsDir, f.Name), filepath.Join(machine.SidecarsDir, ".writing")
-	out, err := os.Create(temporary)
-	if err != nil {
+	path := sidecar.Path(machine.SidecarsDir, f.Name)
+	if err := atomicfile.Clean(machine.SidecarsDir); err != nil {
 		return store.WriteError(path, err)
 	}
-	defer os.Remove(temporary)
-	_, err = out.WriteString(f.Format())
-	if err := errors.Join(err, out.Chmod(0o644), out.Sync(), out.Close()); err != nil {
-		return store.WriteError(path, err)
-	}
-	return store.WriteError(path, os.Rename(temporary, path))
+	return store.WriteError(path, atomicfile.Write(path, []byte(f.Format()), 0o644))
 }
 
 // install starts the sidecar, or undoes every step. Enabling the units is the last step, so an enabled sidecar is one that an earlier
