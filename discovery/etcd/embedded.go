@@ -24,6 +24,7 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/gofrs/flock"
 	clientv3 "go.etcd.io/etcd/client/v3"
 	"go.etcd.io/etcd/server/v3/embed"
 	"go.etcd.io/etcd/server/v3/etcdserver/api/v3client"
@@ -87,7 +88,7 @@ type Server struct {
 	etcd   *embed.Etcd
 	client *clientv3.Client
 	trap   *trap
-	lock   *os.File
+	lock   *flock.Flock
 	upkeep *upkeep
 }
 
@@ -239,27 +240,22 @@ func makeFolders(config EmbeddedConfig) error {
 }
 
 // lockFolder takes dir for this process, by a lock the kernel frees at its end.
-func lockFolder(ctx context.Context, dir string, wait time.Duration) (*os.File, error) {
-	f, err := os.OpenFile(filepath.Join(dir, "lock"), os.O_CREATE|os.O_RDWR|unix.O_NOFOLLOW, 0o600)
+func lockFolder(ctx context.Context, dir string, wait time.Duration) (*flock.Flock, error) {
+	ctx, cancel := context.WithTimeout(ctx, wait)
+	defer cancel()
+	lock := flock.New(filepath.Join(dir, "lock"), flock.SetFlag(os.O_CREATE|os.O_RDWR|unix.O_NOFOLLOW))
+	locked, err := lock.TryLock() // TryLockContext would not try at all once ctx has ended
+	if err == nil && !locked {
+		locked, _ = lock.TryLockContext(ctx, 20*time.Millisecond)
+	}
 	if err != nil {
 		return nil, hint.Wrapf(fmt.Errorf("lock etcd directory: %w", err), "make %s a directory that this user can write to", dir)
 	}
-	for end := time.Now().Add(wait); ; {
-		err := unix.Flock(int(f.Fd()), unix.LOCK_EX|unix.LOCK_NB)
-		if err == nil {
-			return f, nil
-		}
-		if !errors.Is(err, unix.EWOULDBLOCK) || time.Now().After(end) || ctx.Err() != nil {
-			f.Close()
-			err = hint.Code(fmt.Errorf("etcd directory %s is in use by another process: %w", dir, err), "etcd_locked")
-			return nil, hint.Wrapf(err, "stop the other control plane that uses %s (find it with fuser %s), or set --dir to another directory",
-				dir, filepath.Join(dir, "lock"))
-		}
-		select {
-		case <-time.After(20 * time.Millisecond):
-		case <-ctx.Done():
-		}
+	if !locked {
+		return nil, hint.Wrapf(hint.Code(fmt.Errorf("etcd directory %s is in use by another process", dir), "etcd_locked"),
+			"stop the other control plane that uses %s (find it with fuser %s), or set --dir to another directory", dir, lock.Path())
 	}
+	return lock, nil
 }
 
 // damaged wraps what stopped etcd with the folder and what to do about it.

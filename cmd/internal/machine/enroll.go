@@ -16,6 +16,7 @@ import (
 	"path/filepath"
 	"syscall"
 
+	"github.com/gofrs/flock"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
@@ -187,13 +188,11 @@ func lock(dir string) (unlock func(), err error) {
 	} else if err != nil {
 		return nil, store.WriteError(dir, err)
 	}
-	f, err := os.Open(dir)
-	if err != nil {
+	f := flock.New(dir, flock.SetFlag(os.O_RDONLY))
+	if locked, err := f.TryLock(); err != nil {
 		return nil, fmt.Errorf("lock the enrollments: %w", err)
-	}
-	if err := syscall.Flock(int(f.Fd()), syscall.LOCK_EX|syscall.LOCK_NB); err != nil {
-		f.Close()
-		return nil, hint.Wrap(fmt.Errorf("lock %s: %w", dir, err), "wait for the other 'isthmus machine' command to finish")
+	} else if !locked {
+		return nil, hint.Wrap(fmt.Errorf("%s is locked", dir), "wait for the other 'isthmus machine' command to finish")
 	}
 	return func() { f.Close() }, nil
 }

@@ -5,7 +5,8 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
-	"syscall"
+
+	"github.com/gofrs/flock"
 
 	"isthmus.dev/isthmus/cmd/internal/machine"
 	sidecarfile "isthmus.dev/isthmus/cmd/internal/sidecar"
@@ -30,8 +31,8 @@ func CheckNotRunning(name string) error {
 		if raw, err := os.ReadFile(path); err != nil || json.Unmarshal(raw, &r) != nil || r.Name != name {
 			continue
 		}
-		lock, err := lockFile(filepath.Join(filepath.Dir(path), "lock"), syscall.LOCK_NB)
-		if err != nil {
+		lock := flock.New(filepath.Join(filepath.Dir(path), "lock"))
+		if locked, _ := lock.TryLock(); !locked {
 			return hint.Wrap(hint.Code(fmt.Errorf("'isthmus workload run' already runs %s on this machine", name), "already_exists"), "choose another --name")
 		}
 		lock.Close()

@@ -11,9 +11,9 @@ import (
 	"path/filepath"
 	"strconv"
 	"sync"
-	"syscall"
 	"time"
 
+	"github.com/gofrs/flock"
 	"golang.org/x/sys/unix"
 
 	"isthmus.dev/isthmus/api/rpc/adminrpc"
@@ -59,25 +59,12 @@ func ownedByCaller(dir string) bool {
 
 // locked runs f while no other process claims a workload or changes the host's network.
 func (s stateDir) locked(f func() error) error {
-	lock, err := lockFile(filepath.Join(string(s), "lock"), 0)
-	if err != nil {
-		return err
+	lock := flock.New(filepath.Join(string(s), "lock")) // mode 0600; any user could lock the directory, which all can read
+	if err := lock.Lock(); err != nil {
+		return store.WriteError(lock.Path(), err)
 	}
 	defer lock.Close()
 	return f()
-}
-
-// lockFile locks a file that only the caller can open. Any user could lock a directory that all can read.
-func lockFile(path string, flags int) (*os.File, error) {
-	f, err := os.OpenFile(path, os.O_RDWR|os.O_CREATE, 0o600)
-	if err != nil {
-		return nil, store.WriteError(path, err)
-	}
-	if err := syscall.Flock(int(f.Fd()), syscall.LOCK_EX|flags); err != nil {
-		f.Close()
-		return nil, fmt.Errorf("lock %s: %w", path, err)
-	}
-	return f, nil
 }
 
 // record describes a workload that may be registered.
@@ -99,7 +86,7 @@ const idLength = 8
 type claim struct {
 	state stateDir
 	id    string
-	lock  *os.File
+	lock  *flock.Flock
 }
 
 func (c *claim) path(names ...string) string {
@@ -116,11 +103,13 @@ func (s stateDir) claim(id string) (*claim, error) {
 	if err != nil {
 		return nil, store.WriteError(c.path(), err)
 	}
-	if c.lock, err = lockFile(c.path("lock"), syscall.LOCK_NB); errors.Is(err, syscall.EWOULDBLOCK) {
+	c.lock = flock.New(c.path("lock"))
+	locked, err := c.lock.TryLock()
+	if err == nil && !locked {
 		return nil, hint.Wrap(hint.Code(errors.New("a workload with this name is already running on this machine"), "already_exists"),
 			"choose another --name, or stop the other workload first")
 	}
-	return c, err
+	return c, store.WriteError(c.lock.Path(), err)
 }
 
 // remember stores the record before the workload is registered.

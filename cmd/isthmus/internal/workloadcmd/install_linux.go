@@ -12,9 +12,9 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
-	"syscall"
 	"time"
 
+	"github.com/gofrs/flock"
 	"google.golang.org/protobuf/encoding/protojson"
 
 	"isthmus.dev/isthmus/api/admin"
@@ -55,13 +55,11 @@ func lockSidecars() (unlock func(), err error) {
 			return nil, store.WriteError(path, err)
 		}
 	}
-	lock, err := os.OpenFile(lockPath, os.O_RDWR|os.O_CREATE, 0o600)
-	if err != nil {
+	lock := flock.New(lockPath)
+	if locked, err := lock.TryLock(); err != nil {
 		return nil, fmt.Errorf("lock the sidecars: %w", err)
-	}
-	if err := syscall.Flock(int(lock.Fd()), syscall.LOCK_EX|syscall.LOCK_NB); err != nil {
-		lock.Close()
-		return nil, hint.Wrap(fmt.Errorf("lock %s: %w", lockPath, err), "wait for the other 'isthmus workload' command to finish")
+	} else if !locked {
+		return nil, hint.Wrap(fmt.Errorf("%s is locked", lockPath), "wait for the other 'isthmus workload' command to finish")
 	}
 	return func() { lock.Close() }, nil
 }
