@@ -5,7 +5,6 @@ import (
 	"context"
 	"crypto/tls"
 	"crypto/x509"
-	"encoding/pem"
 	"errors"
 	"io"
 	"net/http"
@@ -20,6 +19,7 @@ import (
 
 	"isthmus.dev/isthmus/internal/hint"
 	"isthmus.dev/isthmus/internal/limits"
+	"isthmus.dev/isthmus/trust/ca"
 )
 
 const (
@@ -125,14 +125,9 @@ func (c ExternalConfig) certificates(members []member) (readings []limits.Readin
 }
 
 // certificatesIn returns the certificates of a PEM file that can be read.
-func certificatesIn(path string) (certificates []*x509.Certificate) {
-	rest, _ := os.ReadFile(path) // CheckFiles reports an error
-	for block, rest := pem.Decode(rest); block != nil; block, rest = pem.Decode(rest) {
-		if c, err := x509.ParseCertificate(block.Bytes); err == nil {
-			certificates = append(certificates, c)
-		}
-	}
-	return certificates
+func certificatesIn(path string) []*x509.Certificate {
+	text, _ := os.ReadFile(path) // CheckFiles reports an error
+	return ca.CertificatesIn(text)
 }
 
 // expired returns an error if a certificate that the connection needs has expired. gRPC would report only a timeout.

@@ -121,23 +121,14 @@ func parse(anchorPEM []byte) ([]*x509.Certificate, error) {
 	if len(anchorPEM) > maxPEM {
 		return nil, fmt.Errorf("anchor has %d bytes (limit %d)", len(anchorPEM), maxPEM)
 	}
-	var certs []*x509.Certificate
-	for rest := anchorPEM; len(bytes.TrimSpace(rest)) > 0; {
-		var block *pem.Block
-		if block, rest = pem.Decode(rest); block == nil || block.Type != "CERTIFICATE" || len(certs) == maxAnchors {
-			return nil, fmt.Errorf("anchor is not 1 to %d PEM blocks of type CERTIFICATE", maxAnchors)
-		}
-		c, err := x509.ParseCertificate(block.Bytes)
-		if err != nil {
-			return nil, fmt.Errorf("anchor: %w", err)
-		}
+	certs, err := ca.ParsePEM(anchorPEM, maxAnchors)
+	if err != nil {
+		return nil, fmt.Errorf("anchor: %w", err)
+	}
+	for _, c := range certs {
 		if !c.IsCA || !c.PermittedDNSDomainsCritical || len(c.PermittedURIDomains) == 0 {
 			return nil, fmt.Errorf("trust anchor %q has no name constraints", c.Subject)
 		}
-		certs = append(certs, c)
-	}
-	if len(certs) == 0 {
-		return nil, fmt.Errorf("anchor is empty")
 	}
 	return certs, nil
 }

@@ -110,7 +110,7 @@ func parse(td mesh.TrustDomain, data []byte) (*Bundle, error) {
 	}
 	b := &Bundle{TrustDomain: td}
 	if bytes.HasPrefix(bytes.TrimSpace(data), []byte("-----BEGIN")) {
-		roots, err := parsePEM(data)
+		roots, err := ca.ParsePEM(data, MaxRoots)
 		if err != nil {
 			return nil, err
 		}
@@ -130,25 +130,6 @@ func parse(td mesh.TrustDomain, data []byte) (*Bundle, error) {
 		b.Refresh = max(0, b.Refresh)
 	}
 	return b, CheckRoots(b.Roots)
-}
-
-func parsePEM(data []byte) ([]*x509.Certificate, error) {
-	var roots []*x509.Certificate
-	for rest := data; len(bytes.TrimSpace(rest)) > 0; {
-		var block *pem.Block
-		if block, rest = pem.Decode(rest); block == nil || block.Type != "CERTIFICATE" {
-			return nil, errors.New("it contains data other than PEM blocks of type CERTIFICATE")
-		}
-		if len(roots) == MaxRoots {
-			return nil, fmt.Errorf("it has more than %d roots", MaxRoots)
-		}
-		c, err := x509.ParseCertificate(block.Bytes)
-		if err != nil {
-			return nil, err
-		}
-		roots = append(roots, c)
-	}
-	return roots, nil
 }
 
 // CheckRoots says why certificates cannot be the roots of somebody else's trust domain.

@@ -136,7 +136,7 @@ func TestParse(t *testing.T) {
 		{"a SPIRE server's", encode(t, good), ""},
 		{"as many roots as there may be", encode(t, many(bundle.MaxRoots)...), ""},
 		{"one too many", encode(t, many(bundle.MaxRoots+1)...), "5 roots (limit 4)"},
-		{"too many as PEM", (&bundle.Bundle{Roots: many(bundle.MaxRoots + 1)}).PEM(), "more than 4 roots"},
+		{"too many as PEM", (&bundle.Bundle{Roots: many(bundle.MaxRoots + 1)}).PEM(), "more than 4 certificates"},
 		{"no keys", []byte(`{"keys":[]}`), "no X.509 root CA"},
 		{"keys that are null", []byte(`{"keys":null}`), "no authorities"},
 		{"a key that is null", []byte(`{"keys":[null]}`), "no X.509 root CA"},

@@ -8,6 +8,8 @@ import (
 	"crypto/x509"
 	"encoding/pem"
 	"fmt"
+
+	"isthmus.dev/isthmus/trust/ca"
 )
 
 // MaxCertificates bounds one PEM file.
@@ -50,20 +52,9 @@ func (d *Dir) ReadCertificates(name string) ([]*x509.Certificate, error) {
 	if err != nil {
 		return nil, err
 	}
-	var certs []*x509.Certificate
-	for len(bytes.TrimSpace(data)) > 0 {
-		block, rest := pem.Decode(data)
-		if block == nil || block.Type != "CERTIFICATE" || len(certs) == MaxCertificates {
-			return nil, fmt.Errorf("read certificates %s: expected 1 to %d PEM blocks of type CERTIFICATE", d.Path(name), MaxCertificates)
-		}
-		c, err := x509.ParseCertificate(block.Bytes)
-		if err != nil {
-			return nil, fmt.Errorf("read certificates %s: %w", d.Path(name), err)
-		}
-		certs, data = append(certs, c), rest
-	}
-	if len(certs) == 0 {
-		return nil, fmt.Errorf("read certificates %s: the file is empty", d.Path(name))
+	certs, err := ca.ParsePEM(data, MaxCertificates)
+	if err != nil {
+		return nil, fmt.Errorf("read certificates %s: %w", d.Path(name), err)
 	}
 	return certs, nil
 }

@@ -8,6 +8,7 @@ import (
 	"isthmus.dev/isthmus/controlplane/world"
 	"isthmus.dev/isthmus/internal/limits"
 	"isthmus.dev/isthmus/mesh"
+	"isthmus.dev/isthmus/trust/ca"
 	"isthmus.dev/isthmus/trust/observer"
 )
 
@@ -48,13 +49,7 @@ func OfSnapshot(s *world.Snapshot) []limits.Reading {
 
 // ofVerification returns the readings of what a Secret verifies peers with. Envoy rejects every peer of a CA whose CRL has expired.
 func ofVerification(c *mesh.Credential) (readings []limits.Reading) {
-	var cas []*x509.Certificate
-	for block, rest := pem.Decode(c.CA); block != nil; block, rest = pem.Decode(rest) {
-		if ca, err := x509.ParseCertificate(block.Bytes); err == nil {
-			cas = append(cas, ca)
-		}
-	}
-	if len(cas) > 0 {
+	if cas := ca.CertificatesIn(c.CA); len(cas) > 0 {
 		readings = append(readings, limits.GatewayCA.Bundle(c.Name.String(), cas...))
 	}
 	for block, rest := pem.Decode(c.CRL); block != nil; block, rest = pem.Decode(rest) {

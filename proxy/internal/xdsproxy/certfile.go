@@ -17,6 +17,7 @@ import (
 	tlsv3 "github.com/envoyproxy/go-control-plane/envoy/extensions/transport_sockets/tls/v3"
 
 	"isthmus.dev/isthmus/internal/certfile"
+	"isthmus.dev/isthmus/trust/ca"
 	"isthmus.dev/isthmus/trust/store"
 	"isthmus.dev/isthmus/xds"
 )
@@ -34,7 +35,7 @@ func readFileSecret(root, name string) (xds.Resource, error) {
 	}
 	secret := &tlsv3.Secret{Name: name}
 	if keyFile == "" {
-		cas := parseCAs(certs)
+		cas := ca.CertificatesIn(certs)
 		if len(cas) == 0 {
 			return xds.Resource{}, fmt.Errorf("%s contains no valid PEM certificate", certFile)
 		}
@@ -81,17 +82,6 @@ func readCertFile(root, file string) ([]byte, error) {
 		return nil, fmt.Errorf("%s exceeds the limit of %d bytes", file, maxCertFile)
 	}
 	return data, nil
-}
-
-// parseCAs returns the valid certificates of a bundle. One that cannot be parsed does not invalidate the others.
-func parseCAs(bundle []byte) []*x509.Certificate {
-	var out []*x509.Certificate
-	for block, rest := pem.Decode(bundle); block != nil; block, rest = pem.Decode(rest) {
-		if cert, err := x509.ParseCertificate(block.Bytes); err == nil {
-			out = append(out, cert)
-		}
-	}
-	return out
 }
 
 // parseKeyPair checks a certificate chain and its key for what Envoy would reject.

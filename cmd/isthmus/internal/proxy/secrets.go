@@ -3,12 +3,12 @@ package proxy
 import (
 	"crypto/x509"
 	"encoding/base64"
-	"encoding/pem"
 	"fmt"
 	"time"
 
 	"isthmus.dev/isthmus/cmd/isthmus/internal/jsontree"
 	"isthmus.dev/isthmus/internal/output"
+	"isthmus.dev/isthmus/trust/ca"
 )
 
 // maxCertificates bounds those of one secret that are shown.
@@ -46,7 +46,8 @@ func certificatesOf(secret map[string]any) (kind string, found []*x509.Certifica
 		{"tls_certificate", "certificate_chain", "certificate"}, {"validation_context", "trusted_ca", "anchor"},
 	} {
 		if part := jsontree.Field(secret, of.field); part != nil {
-			return of.kind, parsePEM(bytesOf(jsontree.Field(part, of.part)))
+			found = ca.CertificatesIn(bytesOf(jsontree.Field(part, of.part)))
+			return of.kind, found[:min(len(found), maxCertificates)]
 		}
 	}
 	for _, other := range []string{"session_ticket_keys", "generic_secret"} {
@@ -64,19 +65,6 @@ func bytesOf(source any) []byte {
 	}
 	b, _ := base64.StdEncoding.DecodeString(jsontree.Text(source, "inline_bytes")) // damaged: there is nothing to show
 	return b
-}
-
-func parsePEM(data []byte) (found []*x509.Certificate) {
-	for len(found) < maxCertificates {
-		var block *pem.Block
-		if block, data = pem.Decode(data); block == nil {
-			break
-		}
-		if c, err := x509.ParseCertificate(block.Bytes); err == nil {
-			found = append(found, c)
-		}
-	}
-	return found
 }
 
 // subjectOf is whose certificate it is: its SPIFFE ID, else its name.
