@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"net"
 	"net/netip"
 	"os"
 	"path/filepath"
@@ -28,6 +27,7 @@ import (
 	"isthmus.dev/isthmus/internal/hint"
 	"isthmus.dev/isthmus/internal/hint/wire"
 	"isthmus.dev/isthmus/internal/pmap"
+	"isthmus.dev/isthmus/internal/unixsocket"
 	"isthmus.dev/isthmus/mesh"
 )
 
@@ -87,7 +87,7 @@ func newLab(t *testing.T) *lab {
 	l := &lab{store: etcd.NewStore(server.Client())}
 	l.snapshot.Store(member("shop"))
 	socket := filepath.Join(run, "admin.sock")
-	listener, err := Listen(t.Context(), socket)
+	listener, err := unixsocket.Listen(socket)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -432,54 +432,6 @@ func TestConsumers(t *testing.T) {
 	} {
 		if got := consumers(test.annotation, test.trust); !slices.Equal(got, test.want) {
 			t.Errorf("%s: %v, want %v", test.why, got, test.want)
-		}
-	}
-}
-
-func TestListen(t *testing.T) {
-	path := filepath.Join(shortDir(t), "admin.sock")
-	first, err := Listen(t.Context(), path)
-	if err != nil {
-		t.Fatal(err)
-	}
-	if info, err := os.Stat(path); err != nil || info.Mode().Perm() != 0o600 || info.Mode().Type() != os.ModeSocket {
-		t.Errorf("%v, %v; want a socket of mode 0600", info, err)
-	}
-	if entries, err := os.ReadDir(filepath.Dir(path)); err != nil || len(entries) != 1 {
-		t.Errorf("left beside the socket: %v, %v", entries, err)
-	}
-	go func() {
-		for {
-			conn, err := first.Accept()
-			if err != nil {
-				return
-			}
-			conn.Close()
-		}
-	}()
-	if _, err := Listen(t.Context(), path); hint.CodeOf(err) != "socket_in_use" {
-		t.Errorf("a socket somebody serves: %v", err)
-	}
-	if err := first.Close(); err != nil {
-		t.Fatal(err)
-	}
-	second, err := Listen(t.Context(), path)
-	if err != nil {
-		t.Fatalf("a socket that was left behind: %v", err)
-	}
-	defer second.Close()
-	conn, err := net.Dial("unix", path)
-	if err != nil {
-		t.Fatal(err)
-	}
-	conn.Close()
-	file := filepath.Join(shortDir(t), "admin.sock")
-	if err := os.WriteFile(file, nil, 0o600); err != nil {
-		t.Fatal(err)
-	}
-	for _, path := range []string{file, "/tmp/" + strings.Repeat("x", 110), "/no/such/folder/a.sock"} {
-		if _, err := Listen(t.Context(), path); err == nil || hint.Of(err) == "" {
-			t.Errorf("%s: %v, hint %q", path, err, hint.Of(err))
 		}
 	}
 }

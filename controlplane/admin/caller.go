@@ -5,10 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"net"
-	"os/user"
-	"strconv"
 
-	"golang.org/x/sys/unix"
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/credentials"
@@ -19,6 +16,7 @@ import (
 	"isthmus.dev/isthmus/api/rpc/adminrpc"
 	"isthmus.dev/isthmus/federation/audit"
 	"isthmus.dev/isthmus/internal/hint"
+	"isthmus.dev/isthmus/internal/unixsocket"
 	"isthmus.dev/isthmus/mesh"
 )
 
@@ -72,7 +70,7 @@ func (c *Config) admit(ctx context.Context, method string, request any) (context
 	}
 	if p, ok := peer.FromContext(ctx); ok {
 		if local, ok := p.AuthInfo.(unixPeer); ok {
-			return audit.WithUser(ctx, audit.User{Name: UserName(local.uid), Verified: true}), nil
+			return audit.WithUser(ctx, audit.User{Name: unixsocket.UserName(local.uid), Verified: true}), nil
 		}
 	}
 	id, caller := adminrpc.IdentityFrom(ctx), audit.User{Name: "unknown"}
@@ -99,15 +97,6 @@ type unixPeer struct{ uid uint32 }
 // AuthType implements credentials.AuthInfo.
 func (unixPeer) AuthType() string { return "unix" }
 
-// UserName returns the audit log's name for a user of this machine.
-func UserName(uid uint32) string {
-	id := strconv.FormatUint(uint64(uid), 10)
-	if u, err := user.LookupId(id); err == nil {
-		return "unix:" + u.Username
-	}
-	return "unix:" + id
-}
-
 // peerCredentials are plaintext credentials that report the peer of a Unix socket or of a [remoteConn].
 type peerCredentials struct {
 	credentials.TransportCredentials
@@ -122,26 +111,11 @@ func (c peerCredentials) ServerHandshake(conn net.Conn) (net.Conn, credentials.A
 	if !ok {
 		return c.TransportCredentials.ServerHandshake(conn)
 	}
-	uid, err := PeerUser(socket)
+	uid, err := unixsocket.PeerUser(socket)
 	if err != nil {
 		return nil, nil, fmt.Errorf("identify the admin client: %w", err)
 	}
 	return conn, unixPeer{uid: uid}, nil
-}
-
-// PeerUser returns the user ID of the process at the other end of a socket.
-func PeerUser(socket *net.UnixConn) (uint32, error) {
-	raw, err := socket.SyscallConn()
-	if err != nil {
-		return 0, err
-	}
-	var process *unix.Ucred
-	var failed error
-	err = raw.Control(func(fd uintptr) { process, failed = unix.GetsockoptUcred(int(fd), unix.SOL_SOCKET, unix.SO_PEERCRED) })
-	if err := errors.Join(err, failed); err != nil {
-		return 0, err
-	}
-	return process.Uid, nil
 }
 
 // Clone implements credentials.TransportCredentials.

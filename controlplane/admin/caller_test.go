@@ -16,6 +16,7 @@ import (
 	"isthmus.dev/isthmus/federation/audit"
 	"isthmus.dev/isthmus/internal/hint"
 	"isthmus.dev/isthmus/internal/hint/wire"
+	"isthmus.dev/isthmus/internal/unixsocket"
 )
 
 // evictions records who requested them.
@@ -40,7 +41,7 @@ func TestPrivilegedCallers(t *testing.T) {
 		}
 		return "JTI=1", nil
 	}
-	owner := audit.User{Name: UserName(uint32(os.Getuid())), Verified: true}
+	owner := audit.User{Name: unixsocket.UserName(uint32(os.Getuid())), Verified: true}
 	for _, tt := range []struct {
 		reason, network string
 		required        bool

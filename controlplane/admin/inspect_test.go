@@ -20,6 +20,7 @@ import (
 	"isthmus.dev/isthmus/controlplane/world"
 	"isthmus.dev/isthmus/internal/hint"
 	"isthmus.dev/isthmus/internal/hint/wire"
+	"isthmus.dev/isthmus/internal/unixsocket"
 	"isthmus.dev/isthmus/mesh"
 )
 
@@ -32,7 +33,7 @@ func inspecting(t *testing.T, inspect Inspect) adminrpc.MeshClient {
 	}
 	snapshot := world.Folded{}.Apply(seen...).Snapshot()
 	socket := filepath.Join(shortDir(t), "admin.sock")
-	listener, err := Listen(t.Context(), socket)
+	listener, err := unixsocket.Listen(socket)
 	if err != nil {
 		t.Fatal(err)
 	}

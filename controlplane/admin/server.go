@@ -40,6 +40,7 @@ import (
 	"isthmus.dev/isthmus/internal/rpc/restoreadmin"
 	"isthmus.dev/isthmus/internal/rpc/rootadmin"
 	"isthmus.dev/isthmus/internal/rpc/transferadmin"
+	"isthmus.dev/isthmus/internal/unixsocket"
 	"isthmus.dev/isthmus/mesh"
 )
 
@@ -185,7 +186,7 @@ func New(config Config) *Server {
 // Run listens and serves until ctx ends; its error is then nil. Calls under way get
 // a second to end, and another to be cut off.
 func (s *Server) Run(ctx context.Context) error {
-	listener, err := Listen(ctx, s.config.Socket)
+	listener, err := unixsocket.Listen(s.config.Socket)
 	if err != nil {
 		return err
 	}

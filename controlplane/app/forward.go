@@ -14,6 +14,7 @@ import (
 	"isthmus.dev/isthmus/controlplane/telemetry/door"
 	"isthmus.dev/isthmus/internal/levels"
 	"isthmus.dev/isthmus/internal/transport"
+	"isthmus.dev/isthmus/internal/unixsocket"
 )
 
 // newForwarder opens the sockets and ports whose servers run only on the leader.
@@ -56,9 +57,9 @@ func (c Config) listen(ctx context.Context, service forward.Service) (net.Listen
 	}
 	switch service {
 	case forward.Admin:
-		return admin.Listen(ctx, c.socket(adminSocket))
+		return unixsocket.Listen(c.socket(adminSocket))
 	case forward.Metrics:
-		return admin.Listen(ctx, c.socket(standalone.MetricsSocket))
+		return unixsocket.Listen(c.socket(standalone.MetricsSocket))
 	case forward.Gateway:
 		return c.listenGateway(ctx)
 	case forward.AdminPort:

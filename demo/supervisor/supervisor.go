@@ -102,6 +102,7 @@ func (s *Supervisor) Run(ctx context.Context, ready func(control.Document)) erro
 	if err != nil {
 		return fmt.Errorf("open the control socket: %w", err)
 	}
+	listener.SetUnlinkOnClose(true)
 	defer listener.Close()
 	go s.collector.Run()
 	defer s.collector.Stop()

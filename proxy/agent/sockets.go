@@ -42,18 +42,14 @@ func newSockets(runDir, instance string, controlPlane transport.Address) sockets
 // listen makes a Unix socket of mode 0600 at path. What a killed agent left there is replaced; one that still answers is
 // another agent's.
 func listen(path string) (net.Listener, error) {
-	if conn, err := net.Dial("unix", path); err == nil {
-		conn.Close()
+	l, err := unixsocket.Listen(path)
+	if hint.CodeOf(err) == "socket_in_use" {
 		return nil, hint.Wrap(hint.Code(fmt.Errorf("socket %s is in use by another process", path), "in_use"),
 			"another proxy with this name is running; stop it first, or choose another instance name")
+	} else if err != nil {
+		return nil, err
 	}
-	if err := os.Remove(path); err != nil && !os.IsNotExist(err) {
-		return nil, fmt.Errorf("replace socket: %w", err)
-	}
-	l, err := unixsocket.Listen(path)
-	if err != nil {
-		return nil, fmt.Errorf("create socket: %w", err)
-	}
+	l.SetUnlinkOnClose(true)
 	return l, nil
 }
 

@@ -18,6 +18,7 @@ import (
 	"isthmus.dev/isthmus/controlplane/admin"
 	"isthmus.dev/isthmus/controlplane/internal/connqueue"
 	"isthmus.dev/isthmus/internal/backoff"
+	"isthmus.dev/isthmus/internal/unixsocket"
 )
 
 // Service names one of the leader's servers. Replicas of different releases exchange the values.
@@ -141,11 +142,11 @@ func (f *Forwarder) originOf(service Service, client net.Conn) (*admin.Origin, e
 	origin.Address = client.RemoteAddr().String()
 	switch service {
 	case Admin:
-		uid, err := admin.PeerUser(client.(*net.UnixConn))
+		uid, err := unixsocket.PeerUser(client.(*net.UnixConn))
 		if err != nil {
 			return nil, err
 		}
-		origin.User = admin.UserName(uid)
+		origin.User = unixsocket.UserName(uid)
 	case Observers:
 		origin.Hosts = f.config.Hosts()
 	}

@@ -15,12 +15,13 @@ import (
 	"isthmus.dev/isthmus/controlplane/admin"
 	"isthmus.dev/isthmus/internal/hint/wire"
 	"isthmus.dev/isthmus/internal/transport"
+	"isthmus.dev/isthmus/internal/unixsocket"
 	"isthmus.dev/isthmus/mesh"
 )
 
 // ListenLocalGateway opens a socket that accepts only the processes of one user.
 func ListenLocalGateway(ctx context.Context, socket string, uid uint32, log *slog.Logger) (net.Listener, error) {
-	listener, err := admin.Listen(ctx, socket)
+	listener, err := unixsocket.Listen(socket)
 	if err != nil {
 		return nil, err
 	}
@@ -58,7 +59,7 @@ func (l userListener) Accept() (net.Conn, error) {
 		if err != nil {
 			return nil, err
 		}
-		uid, err := admin.PeerUser(conn.(*net.UnixConn))
+		uid, err := unixsocket.PeerUser(conn.(*net.UnixConn))
 		if err == nil && uid == l.uid {
 			return conn, nil
 		}

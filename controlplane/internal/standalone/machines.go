@@ -8,9 +8,9 @@ import (
 	"net/netip"
 	"os"
 
-	"isthmus.dev/isthmus/controlplane/admin"
 	"isthmus.dev/isthmus/internal/hint"
 	"isthmus.dev/isthmus/internal/transport"
+	"isthmus.dev/isthmus/internal/unixsocket"
 	"isthmus.dev/isthmus/mesh"
 )
 
@@ -52,7 +52,7 @@ func (c *cluster) listenFederation(ctx context.Context) (net.Listener, error) {
 	if c.FederationListen.IsValid() {
 		return transport.ListenTCP(ctx, c.federationAddress())
 	}
-	listener, err := admin.Listen(ctx, c.federationAddress())
+	listener, err := unixsocket.Listen(c.federationAddress())
 	if err != nil || !c.SharedSockets {
 		return listener, err
 	}

@@ -19,7 +19,6 @@ import (
 	"google.golang.org/grpc/status"
 
 	"isthmus.dev/isthmus/config"
-	"isthmus.dev/isthmus/controlplane/admin"
 	"isthmus.dev/isthmus/controlplane/internal/platform"
 	"isthmus.dev/isthmus/controlplane/translate"
 	"isthmus.dev/isthmus/discovery/etcd"
@@ -27,6 +26,7 @@ import (
 	"isthmus.dev/isthmus/internal/health"
 	"isthmus.dev/isthmus/internal/hint"
 	"isthmus.dev/isthmus/internal/levels"
+	"isthmus.dev/isthmus/internal/unixsocket"
 	"isthmus.dev/isthmus/mesh"
 	"isthmus.dev/isthmus/trust/identity"
 )
@@ -204,7 +204,7 @@ func (c *cluster) ListenFederation(ctx context.Context) (net.Listener, error) {
 }
 
 func (c *cluster) ListenMetrics(ctx context.Context) (net.Listener, error) {
-	return admin.Listen(ctx, c.socket(MetricsSocket))
+	return unixsocket.Listen(c.socket(MetricsSocket))
 }
 
 func (c *cluster) CheckStorage(ctx context.Context) health.Check {

@@ -205,6 +205,7 @@ func (w *pod) relaySocket(name string, user account, dial func(context.Context) 
 	if err != nil {
 		return err
 	}
+	l.SetUnlinkOnClose(true)
 	w.servers.relay(l, func(ctx context.Context, _ net.Conn) (net.Conn, error) { return dial(ctx) })
 	return user.own(w.claim.path(name))
 }
