@@ -6,7 +6,7 @@ set -eu
 root=$(cd "$(dirname "$0")/../.." && pwd)
 prebuilt=true
 case ${1-} in
-goreleaser) version=2.11.2 package=github.com/goreleaser/goreleaser/v2 ;;
+goreleaser) version=2.20.6 package=github.com/goreleaser/goreleaser/v2 ;;
 govulncheck) prebuilt=false version=1.11.0 package=golang.org/x/vuln/cmd/govulncheck ;;
 nfpm) prebuilt=false version=2.49.1 package=github.com/goreleaser/nfpm/v2/cmd/nfpm ;;
 syft) version=1.58.0 package=github.com/anchore/syft/cmd/syft ;;
