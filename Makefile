@@ -23,23 +23,23 @@ COMMIT := $(shell git rev-parse HEAD 2>/dev/null)
 LDFLAGS := -w -X isthmus.dev/isthmus/internal/version.version=$(VERSION) -X isthmus.dev/isthmus/internal/version.commit=$(COMMIT)
 
 # What runs concurrently with shared state; these are tested under the race detector as well.
-RACE := ./discovery/etcd/... ./controlplane/world/... ./controlplane/allocate/commit/... ./controlplane/translate/build/... ./controlplane/xdsserver/... ./controlplane/proxies/... ./controlplane/telemetry/... ./xds/... ./federation/streams/... ./federation/peers/... \
-	./federation/gossip/... ./federation/observe/... ./federation/tunnel/... ./proxy/agent/... ./proxy/metrics/... ./proxy/spiffe/... ./proxy/signals/... ./controlplane/tap/... ./controlplane/otlp/... ./dashboard/... ./test/meshtest/... \
-	./controlplane/internal/... ./federation/internal/... ./proxy/internal/... ./federation/resolve/... ./controlplane/succession/... \
+RACE := ./discovery/etcd/... ./controlplane/world/... ./controlplane/allocate/commit/... ./controlplane/translate/build/... ./controlplane/proxies/xdsserver/... ./controlplane/proxies/... ./controlplane/telemetry/... ./xds/... ./federation/streams/... ./federation/... \
+	./federation/gossip/... ./federation/observe/... ./federation/tunnel/... ./proxy/... ./proxy/telemetry/metrics/... ./proxy/identity/spiffe/... ./proxy/telemetry/... ./controlplane/telemetry/tap/... ./controlplane/telemetry/otlp/... ./dashboard/... ./test/kit/meshtest/... \
+	./controlplane/internal/... ./federation/internal/... ./proxy/internal/... ./federation/gateways/resolve/... ./controlplane/platform/... \
 	./discovery/kube/... ./proxy/dns/... ./cmd/...
 # The part of RACE that continuous integration runs. These link neither etcd nor Kubernetes clients, which take minutes to compile again.
-RACE_SHORT := ./federation/tunnel/... ./federation/gossip/... ./federation/streams/... ./xds/... ./proxy/dns/... ./proxy/internal/ondemand \
-	./proxy/internal/relay ./controlplane/world ./controlplane/xdsserver ./controlplane/proxies ./controlplane/allocate/commit
+RACE_SHORT := ./federation/tunnel/... ./federation/gossip/... ./federation/streams/... ./xds/... ./proxy/dns/... ./proxy/ondemand \
+	./proxy/tcpconn/relay ./controlplane/world ./controlplane/proxies/xdsserver ./controlplane/proxies ./controlplane/allocate/commit
 # $(call tier,DIRECTORY,TAGS) matches the tests whose files have one of these build tags.
 tier = '$(or $(shell hack/tier.sh $(1) $(2)),$(error cannot list the tests of $(2)))'
 UNIT = $(shell GOTOOLCHAIN=$(GOTOOLCHAIN) go list ./... | grep -v -e /test/e2e -e /test/spire -e /test/release -e /test/machines -e /test/replicas -e /test/networks -e /test/rootkey -e /test/verifiers -e '/test/scenarios$$')
 # The packages of UNIT whose tests start real servers, whole control planes, pip, openssl or nft, or simulate a federation.
 # make test-integration runs them.
-INTEGRATION := federation/peers controlplane/translate test/meshtest controlplane/translate/build controlplane/app proxy/agent \
-	controlplane/internal/drain controlplane/internal/standalone controlplane/telemetry controlplane/telemetry/promapi \
-	federation/gossip federation/streams discovery/etcd proxy/internal/suspect proxy/internal/deadport proxy/internal/priority \
-	proxy/internal/loopback cmd/internal/machine dashboard demo deploy test/compat test/bench controlplane/internal/proxyserver hack \
-	controlplane/internal/kubernetes/certmanager federation/internal/authority internal/crosscert proxy/redirect
+INTEGRATION := federation controlplane/translate test/kit/meshtest controlplane/translate/build controlplane proxy \
+	controlplane/translate/disruption controlplane/platform/standalone controlplane/telemetry controlplane/telemetry/promapi \
+	federation/gossip federation/streams discovery/etcd proxy/tcpconn/suspect proxy/tcpconn/deadport proxy/rewrite/priority \
+	proxy/rewrite/loopback proxy/machine dashboard demo deploy test/compat test/bench controlplane/proxies/proxyserver hack \
+	controlplane/platform/kubernetes federation/authority trust/crosscert proxy/redirect
 # make test runs these too, with -short: without Envoy, and with a fifth of each property's inputs.
 SHORTENED := controlplane/translate controlplane/translate/build
 
@@ -70,7 +70,6 @@ require-go:
 .PHONY: binaries
 binaries: require-go
 	go build -ldflags '$(LDFLAGS)' -o $(BINARIES_DIR)/ ./cmd/...
-	go build -ldflags '$(LDFLAGS)' -o $(BINARIES_DIR)/isthmus-shop ./demo/shop
 
 .PHONY: cli
 cli: require-go ## build only bin/isthmus, also on macOS
@@ -222,18 +221,18 @@ soak-idle: build ## hold idle and busy sessions between clusters for 2 hours beh
 
 .PHONY: figures-trust
 figures-trust: build ## measure root CA rotation, eviction, rejoin and authority restore
-	@go test ./federation/document ./federation/peers ./controlplane/internal/proxyserver ./test/e2e -p 1 -count=1 -v -timeout 30m \
+	@go test ./federation/document ./federation ./controlplane/proxies/proxyserver ./test/e2e -p 1 -count=1 -v -timeout 30m \
 		-run '^(TestRotationOfThousand|TestSleeper|TestRestore|TestReissue|TestRotation|TestEvict)$$' | \
 		awk '/figure: / { sub(/.*figure: /, ""); print; fflush() } /^(FAIL|--- FAIL)/ { print; bad = 1 } END { exit bad }'
 
 .PHONY: test-spire
 test-spire: envoy ## a cluster with a real SPIRE server, which is built first (needs a C compiler)
 	@hack/spire/spire.sh
-	ISTHMUS_SPIRE_SERVER=$(CURDIR)/.tools/spire-server go test ./controlplane/app ./controlplane/internal/proxyserver ./test/spire -run '^TestSPIRE|^TestRotation' -count=1 -v
+	ISTHMUS_SPIRE_SERVER=$(CURDIR)/.tools/spire-server go test ./controlplane ./controlplane/proxies/proxyserver ./test/spire -run '^TestSPIRE|^TestRotation' -count=1 -v
 
 .PHONY: bench
 bench: build ## measure the figures that the documentation quotes
-	go test ./test/bench ./test/bench/compare ./test/replicas ./controlplane/analyze ./cmd/isthmus/internal/resource -run '^$$' -bench . -benchtime 1x -timeout 90m
+	go test ./test/bench ./test/bench/compare ./test/replicas ./controlplane/analyze ./cli/resource -run '^$$' -bench . -benchtime 1x -timeout 90m
 	@$(MAKE) figures-telemetry
 
 # The simulation stores its figures in FEDERATION_RESULTS, and plots all stored sizes in an SVG file beside it.
@@ -248,24 +247,24 @@ bench-federation: build simulate-federation ## simulate a federation of MEMBERS 
 
 .PHONY: simulate-federation
 simulate-federation:
-	@GOGC=400 GOMEMLIMIT=14GiB go test ./federation/peers -vet=off -count=1 -v -timeout 2h -run '^TestSimulatedFigures$$' \
+	@GOGC=400 GOMEMLIMIT=14GiB go test ./federation -vet=off -count=1 -v -timeout 2h -run '^TestSimulatedFigures$$' \
 		-members $(MEMBERS) -results $(abspath $(FEDERATION_RESULTS)) | $(FIGURES)
 
 .PHONY: confirm-federation
 confirm-federation: ## compare the simulation's bytes with those of 30 real control planes
 	@$(MAKE) --no-print-directory simulate-federation MEMBERS=30
-	go test ./test/meshtest -vet=off -run '^$$' -bench '^BenchmarkThirtyControlPlanes$$' -benchtime 1x -timeout 30m \
+	go test ./test/kit/meshtest -vet=off -run '^$$' -bench '^BenchmarkThirtyControlPlanes$$' -benchtime 1x -timeout 30m \
 		-simulated $(abspath $(FEDERATION_RESULTS))
 
 .PHONY: test-federation
 test-federation: ## simulate mass joins, a partition, restarts, a long absence and a slow importer among FAULT_MEMBERS clusters, and SEEDS drawn histories
-	@go test ./federation/peers -vet=off -count=1 -v -timeout 2h -run '^TestSimulatedFaults$$' -fault-members $(FAULT_MEMBERS) | $(FIGURES)
-	@GOGC=400 go test ./federation/peers -vet=off -count=1 -v -timeout 2h -run '^TestSimulatedSeeds$$' -seeds $(or $(SEEDS),200) | $(FIGURES)
+	@go test ./federation -vet=off -count=1 -v -timeout 2h -run '^TestSimulatedFaults$$' -fault-members $(FAULT_MEMBERS) | $(FIGURES)
+	@GOGC=400 go test ./federation -vet=off -count=1 -v -timeout 2h -run '^TestSimulatedSeeds$$' -seeds $(or $(SEEDS),200) | $(FIGURES)
 
 # Benchmarks and tests beside the code that they are about. Each has its baseline in the same run.
 .PHONY: figures-telemetry
 figures-telemetry: build ## measure the cost of collecting, storing and exchanging metrics
-	@go test ./controlplane/translate ./controlplane/telemetry/... ./controlplane/stat ./federation/observe/... ./proxy/metrics/... -p 1 -count=1 -v \
+	@go test ./controlplane/translate ./controlplane/telemetry/... ./controlplane/telemetry/stat ./federation/observe/... ./proxy/telemetry/metrics/... -p 1 -count=1 -v \
 		-timeout 30m -run '^(TestHostilePeers|TestQuiet|TestReportSize|TestFigures|TestBudget)$$' -bench '^Benchmark(Counting|Hour|Query|Add|Proxies|Edges)$$' -benchtime 1x | \
 		awk '/figure: / { sub(/.*figure: /, ""); print; fflush() } /^Benchmark.*\t/ { print; fflush() } /^(FAIL|--- FAIL)/ { print; bad = 1 } END { exit bad }'
 
@@ -297,7 +296,7 @@ lint: ## check formatting, staticcheck, and the size and import rules
 	@unformatted=$$($(GOFMT) -l $$(git ls-files -co --exclude-standard '*.go')); [ -z "$$unformatted" ] || { \
 		echo "lint: error: not formatted: $$unformatted" >&2; echo 'lint: hint: run make fmt' >&2; exit 1; }
 	.tools/staticcheck ./...
-	go test ./internal/archtest
+	go test ./test/arch
 
 .PHONY: lint-new
 lint-new: ## lint the Go and TypeScript files added since release 0.2.0; newer ones with golangci-lint too

@@ -12,22 +12,22 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	gatewayv1 "sigs.k8s.io/gateway-api/apis/v1"
 
-	"isthmus.dev/isthmus/internal/ipstack"
-	"isthmus.dev/isthmus/internal/istiotrust"
 	"isthmus.dev/isthmus/mesh"
+	"isthmus.dev/isthmus/mesh/ipstack"
 	"isthmus.dev/isthmus/rule"
+	"isthmus.dev/isthmus/rule/istiotrust"
 )
 
 const maxListeners = 64 // also of one listener's certificates
 
-const listenerTest = "controlplane/internal/attach TestListeners"
+const listenerTest = "controlplane/world/attach TestListeners"
 
 var apiGatewayFields = fieldTable(slices.Concat([]field{
-	{path: "spec.gatewayClassName", note: "`isthmus`, or a GatewayClass whose `controllerName` is `" + mesh.GatewayController + "`. Gateways of other classes are ignored; `istio` can be [adopted](../tasks/gateway-api.md#adopt-istios-gateways).", test: "controlplane/internal/attach TestOtherControllerIsLeftAlone"},
+	{path: "spec.gatewayClassName", note: "`isthmus`, or a GatewayClass whose `controllerName` is `" + mesh.GatewayController + "`. Gateways of other classes are ignored; `istio` can be [adopted](../tasks/gateway-api.md#adopt-istios-gateways).", test: "controlplane/world/attach TestOtherControllerIsLeftAlone"},
 	{path: "spec.addresses.type", standard: "IPAddress", note: "Any other type rejects the Gateway.", test: listenerTest},
 	{path: "spec.addresses.value", standard: "any", note: "At most one, which becomes the Service's `loadBalancerIP`.", test: listenerTest},
-	{path: "spec.infrastructure.labels", note: "Copied to the Deployment, its pods, the Service and the ServiceAccount.", test: "controlplane/internal/kubernetes/gatewayapi TestProvisioning"},
-	{path: "spec.infrastructure.annotations", note: "Like `labels`. Use them for load balancer settings and for injection annotations such as `sidecar.istio.io/proxyCPU`.", test: "controlplane/internal/kubernetes/gatewayapi TestProvisioning"},
+	{path: "spec.infrastructure.labels", note: "Copied to the Deployment, its pods, the Service and the ServiceAccount.", test: "controlplane/platform/kubernetes/gatewayapi TestProvisioning"},
+	{path: "spec.infrastructure.annotations", note: "Like `labels`. Use them for load balancer settings and for injection annotations such as `sidecar.istio.io/proxyCPU`.", test: "controlplane/platform/kubernetes/gatewayapi TestProvisioning"},
 	{path: "spec.infrastructure.parametersRef.*", note: "Not supported. It rejects the Gateway with reason `InvalidParameters`.", test: listenerTest},
 }, allowedListenersFields, listenerFields))
 
@@ -44,15 +44,15 @@ var listenerFields = slices.Concat([]field{
 	{path: "group", test: listenerTest},
 	{path: "kind", standard: "Secret", note: "Only Secret. On plain machines, create it with `isthmus secret create tls`.", test: listenerTest},
 	{path: "name", test: listenerTest},
-	{path: "namespace", standard: "the object's", note: "Another namespace must have a ReferenceGrant.", test: "controlplane/internal/attach TestGrants"},
+	{path: "namespace", standard: "the object's", note: "Another namespace must have a ReferenceGrant.", test: "controlplane/world/attach TestGrants"},
 }), beneath([]string{"spec.listeners.allowedRoutes"}, []field{
 	{path: "kinds.group", test: listenerTest},
 	{path: "kinds.kind", standard: "all that fit the protocol", note: "HTTPRoute and GRPCRoute for HTTP and HTTPS, TLSRoute for TLS, and TCPRoute for TCP and for TLS that is terminated.", test: listenerTest},
-	{path: "namespaces.from", values: []string{"Same", "All", "Selector"}, standard: "Same", test: "controlplane/internal/attach TestAttachment"},
-	{path: "namespaces.selector.matchLabels", note: "On plain machines, a namespace has only the label `kubernetes.io/metadata.name`.", test: "controlplane/internal/attach TestAttachment"},
-	{path: "namespaces.selector.matchExpressions.key", test: "controlplane/internal/attach TestAttachment"},
-	{path: "namespaces.selector.matchExpressions.operator", values: []string{"In", "NotIn", "Exists", "DoesNotExist"}, test: "controlplane/internal/attach TestAttachment"},
-	{path: "namespaces.selector.matchExpressions.values", test: "controlplane/internal/attach TestAttachment"},
+	{path: "namespaces.from", values: []string{"Same", "All", "Selector"}, standard: "Same", test: "controlplane/world/attach TestAttachment"},
+	{path: "namespaces.selector.matchLabels", note: "On plain machines, a namespace has only the label `kubernetes.io/metadata.name`.", test: "controlplane/world/attach TestAttachment"},
+	{path: "namespaces.selector.matchExpressions.key", test: "controlplane/world/attach TestAttachment"},
+	{path: "namespaces.selector.matchExpressions.operator", values: []string{"In", "NotIn", "Exists", "DoesNotExist"}, test: "controlplane/world/attach TestAttachment"},
+	{path: "namespaces.selector.matchExpressions.values", test: "controlplane/world/attach TestAttachment"},
 }))
 
 // lowerAPIGateway compiles a Gateway of the Gateway API. A listener that cannot be served is no error: the API requires that the

@@ -21,7 +21,7 @@ const (
 )
 
 const (
-	attachTest = "controlplane/internal/attach TestAttachment"
+	attachTest = "controlplane/world/attach TestAttachment"
 	routeTest  = "translate TestGatewayAPIRequests"
 )
 
@@ -43,7 +43,7 @@ var backendFields = []field{
 	{path: "group", producer: allow, test: routeTest},
 	{path: "kind", producer: allow, standard: "Service", note: "Service, ServiceImport of group `multicluster.x-k8s.io`, or Hostname of group `networking.istio.io`. A Hostname is the full name of a Service or of a ServiceEntry's host.", test: routeTest},
 	{path: "name", producer: allow, note: siblingsNote, test: routeTest},
-	{path: "namespace", producer: allow, standard: "the route's", note: "At a Gateway, another namespace must have a ReferenceGrant.", test: "controlplane/internal/attach TestGrants"},
+	{path: "namespace", producer: allow, standard: "the route's", note: "At a Gateway, another namespace must have a ReferenceGrant.", test: "controlplane/world/attach TestGrants"},
 	{path: "port", producer: allow, test: routeTest},
 }
 

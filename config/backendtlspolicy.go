@@ -22,7 +22,7 @@ const (
 
 const (
 	backendTLSTest       = "translate TestBackendTLSPolicy"
-	backendTLSStatusTest = "controlplane/internal/backendtls TestStatusAndSettings"
+	backendTLSStatusTest = "controlplane/world TestStatusAndSettings"
 )
 
 var backendTLSPolicyFields = fieldTable(beneath([]string{"spec.targetRefs"}, []field{

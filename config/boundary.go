@@ -7,9 +7,8 @@ import (
 
 	meshconfig "istio.io/api/mesh/v1alpha1"
 
-	"isthmus.dev/isthmus/internal/boundary"
-	"isthmus.dev/isthmus/internal/settings"
 	"isthmus.dev/isthmus/mesh"
+	"isthmus.dev/isthmus/mesh/settings"
 	"isthmus.dev/isthmus/rule"
 )
 
@@ -25,8 +24,8 @@ var serviceSettingsFields = []field{
 }
 
 // parseBoundary returns the boundary of the valid entries, and the other entries.
-func parseBoundary(object mesh.ObjectName, by, value string) (b *boundary.Boundary, invalid []string) {
-	b = &boundary.Boundary{By: by + " of " + object.String()}
+func parseBoundary(object mesh.ObjectName, by, value string) (b *mesh.Boundary, invalid []string) {
+	b = &mesh.Boundary{By: by + " of " + object.String()}
 	for entry := range strings.FieldsFuncSeq(value, func(r rune) bool { return r == ',' || unicode.IsSpace(r) }) {
 		switch kind, name, _ := strings.Cut(entry, "/"); {
 		case kind == "cluster" && mesh.ClusterName(name).Validate() == nil:
@@ -41,7 +40,7 @@ func parseBoundary(object mesh.ObjectName, by, value string) (b *boundary.Bounda
 }
 
 // boundary returns the object's boundary, or nil. A bad value is an error, because ignoring it would let traffic out.
-func (m *maker) boundary() *boundary.Boundary {
+func (m *maker) boundary() *mesh.Boundary {
 	value := m.setting(settings.Boundary)
 	if !value.Set {
 		return nil
@@ -55,8 +54,8 @@ func (m *maker) boundary() *boundary.Boundary {
 }
 
 // meshBoundaries returns the boundaries of MeshSettings, or nil.
-func (m *maker) meshBoundaries(spec *meshconfig.MeshConfig) *boundary.Mesh {
-	out := &boundary.Mesh{All: m.boundary(), ClusterLocal: map[string]bool{}, Clusters: m.meshClusters()}
+func (m *maker) meshBoundaries(spec *meshconfig.MeshConfig) *mesh.MeshBoundary {
+	out := &mesh.MeshBoundary{All: m.boundary(), ClusterLocal: map[string]bool{}, Clusters: m.meshClusters()}
 	for i, s := range spec.GetServiceSettings() {
 		for k, written := range s.GetHosts() {
 			at := step{"spec", "serviceSettings", i, "hosts", k}
@@ -97,7 +96,7 @@ func (m *maker) meshClusters() []string {
 
 // withBoundary adds the valid entries of an invalid object's boundary to what else it enforces, which may be nil.
 func (s *salvage) withBoundary(out *rule.Object, stored map[string]any) *rule.Object {
-	by, value := boundary.Annotation, lookup(stored, "metadata", "annotations", boundary.Annotation)
+	by, value := mesh.BoundaryAnnotation, lookup(stored, "metadata", "annotations", mesh.BoundaryAnnotation)
 	if field := lookup(s.spec, settings.Boundary.Field); field != nil && s.Kind == KindMeshSettings {
 		by, value = "spec."+settings.Boundary.Field, strings.Trim(fmt.Sprint(field), "[]") // a list prints with spaces between its items
 	}
@@ -112,7 +111,7 @@ func (s *salvage) withBoundary(out *rule.Object, stored map[string]any) *rule.Ob
 	case out.Policy != nil:
 		out.Policy.Boundary = b
 	case out.Mesh.Localities.Boundaries == nil:
-		out.Mesh.Localities.Boundaries = &boundary.Mesh{All: b}
+		out.Mesh.Localities.Boundaries = &mesh.MeshBoundary{All: b}
 	default:
 		out.Mesh.Localities.Boundaries.All = b
 	}

@@ -5,7 +5,7 @@ import (
 	"testing"
 
 	"isthmus.dev/isthmus/config"
-	"isthmus.dev/isthmus/internal/boundary"
+	"isthmus.dev/isthmus/mesh"
 	"isthmus.dev/isthmus/rule"
 )
 
@@ -27,13 +27,13 @@ func TestInvalidObjectKeepsItsBoundary(t *testing.T) {
 		} {
 			o := config.Object{Kind: k.kind, Namespace: "isthmus-system", Name: "default"}
 			o.JSON = fmt.Appendf(nil, `{"apiVersion": %q, "kind": %q, "spec": {%s}, "metadata": {"name": "default",
-				"namespace": "isthmus-system", "annotations": {%q: %q}}}`, k.api, k.kind, k.spec+c.field, boundary.Annotation, c.value)
+				"namespace": "isthmus-system", "annotations": {%q: %q}}}`, k.api, k.kind, k.spec+c.field, mesh.BoundaryAnnotation, c.value)
 			value, findings := config.Compile(o)
 			compiled, _ := value.(*rule.Object)
 			if compiled == nil || config.HasError(findings) != c.invalid {
 				t.Fatalf("%s compiles to %v with %+v", o.JSON, value, findings)
 			}
-			var b *boundary.Boundary
+			var b *mesh.Boundary
 			if compiled.Policy != nil {
 				b = compiled.Policy.Boundary
 			} else {

@@ -7,13 +7,13 @@ import (
 
 	istio "istio.io/api/networking/v1alpha3"
 
-	"isthmus.dev/isthmus/internal/certfile"
 	"isthmus.dev/isthmus/mesh"
 	"isthmus.dev/isthmus/rule"
+	"isthmus.dev/isthmus/xds/xdsname"
 )
 
 // certificateDirectories lists the allowed directories for the reference page.
-var certificateDirectories = "`" + strings.Join(certfile.Directories(), "`, `") + "`"
+var certificateDirectories = "`" + strings.Join(xdsname.CertificateDirectories(), "`, `") + "`"
 
 const mountFiles = "mount the file below /etc/certs with the pod annotations sidecar.istio.io/userVolume and sidecar.istio.io/userVolumeMount"
 
@@ -32,7 +32,7 @@ func (m *maker) certificateFiles(t *istio.ClientTLSSettings, out *rule.ClientTLS
 		return
 	}
 	allowed := func(name, file string) string {
-		if _, _, err := certfile.Split(file); err != nil {
+		if _, _, err := xdsname.SplitCertificatePath(file); err != nil {
 			m.invalid(field(name), "%v; other paths would let the author of a DestinationRule make sidecars read arbitrary files", err)("%s, or %s", mountFiles, keptSecret)
 		}
 		return path.Clean(file)
@@ -41,7 +41,7 @@ func (m *maker) certificateFiles(t *istio.ClientTLSSettings, out *rule.ClientTLS
 	case t.CaCertificates == "":
 	case out.Unverified:
 		m.warning(mesh.CodeNoEffect, field("caCertificates"), "caCertificates has no effect with insecureSkipVerify")("to verify the server, remove insecureSkipVerify")
-	case !certfile.IsSystem(t.CaCertificates):
+	case !xdsname.IsSystemBundle(t.CaCertificates):
 		out.CAFile = allowed("caCertificates", t.CaCertificates)
 	}
 	switch {

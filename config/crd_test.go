@@ -9,7 +9,7 @@ import (
 	"strings"
 	"testing"
 
-	"isthmus.dev/isthmus/internal/golden"
+	"isthmus.dev/isthmus/test/kit/golden"
 )
 
 const crdIntro = `# The CRDs of Isthmus's own kinds. Generated: go test ./config -run TestReference -update

@@ -21,8 +21,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	mcsv1 "sigs.k8s.io/mcs-api/pkg/apis/v1beta1"
 
-	"isthmus.dev/isthmus/api/grant"
-	"isthmus.dev/isthmus/api/limit"
+	"isthmus.dev/isthmus/api/crdpb"
 	"isthmus.dev/isthmus/mesh"
 	"isthmus.dev/isthmus/rule"
 )
@@ -79,8 +78,8 @@ var kinds = sync.OnceValue(func() map[string]kind {
 		KindAuthorizationPolicy:   {schema: spec(&security.AuthorizationPolicy{}), support: authorizationPolicyFields, lower: message(lowerAuthorizationPolicy)},
 
 		KindTelemetry:     {schema: spec(&telemetry.Telemetry{}), support: telemetryFields, lower: message(lowerTelemetry)},
-		KindRateLimit:     {schema: spec(&limit.RateLimit{}), support: rateLimitFields, lower: message(lowerRateLimit)},
-		KindObserverGrant: {schema: spec(&grant.ObserverGrant{}), support: observerGrantFields, lower: message(lowerObserverGrant)},
+		KindRateLimit:     {schema: spec(&crdpb.RateLimit{}), support: rateLimitFields, lower: message(lowerRateLimit)},
+		KindObserverGrant: {schema: spec(&crdpb.ObserverGrant{}), support: observerGrantFields, lower: message(lowerObserverGrant)},
 		KindMeshSettings:  {schema: meshSettings, support: meshSettingsFields, lower: message(lowerMeshSettings)},
 	}
 	maps.Copy(fields, gatewayAPIFields())

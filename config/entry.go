@@ -7,8 +7,8 @@ import (
 	"slices"
 	"strings"
 
-	"isthmus.dev/isthmus/internal/ipstack"
 	"isthmus.dev/isthmus/mesh"
+	"isthmus.dev/isthmus/mesh/ipstack"
 )
 
 // entry is what a WorkloadEntry says, whichever way it was read.

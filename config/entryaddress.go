@@ -6,8 +6,8 @@ import (
 
 	istio "istio.io/api/networking/v1alpha3"
 
-	"isthmus.dev/isthmus/internal/ipstack"
 	"isthmus.dev/isthmus/mesh"
+	"isthmus.dev/isthmus/mesh/ipstack"
 )
 
 // maxEntryAddresses is above the size of the lists that cloud providers publish for one service.

@@ -9,10 +9,10 @@ import (
 	"go.yaml.in/yaml/v3"
 	istio "istio.io/api/networking/v1alpha3"
 
-	"isthmus.dev/isthmus/internal/envoyfilter"
-	"isthmus.dev/isthmus/internal/guard"
 	"isthmus.dev/isthmus/mesh"
 	"isthmus.dev/isthmus/rule"
+	"isthmus.dev/isthmus/rule/envoyfilter"
+	"isthmus.dev/isthmus/rule/guard"
 )
 
 const (
@@ -26,7 +26,7 @@ const (
 var envoyFilterFields = fieldTable([]field{
 	{path: "spec.workloadSelector.labels", test: "translate TestEnvoyFilterAtSidecar",
 		note: "Without a selector, every proxy in the namespace. In a root namespace, the object applies to all namespaces."},
-	{path: "spec.priority", standard: "0", test: "internal/envoyfilter TestFiltersKeepIstiosOrder",
+	{path: "spec.priority", standard: "0", test: "rule/envoyfilter TestFiltersKeepIstiosOrder",
 		note: "Lower priorities apply first; then the root namespace's objects, and then the older ones."},
 }, beneath([]string{"spec.targetRefs"}, []field{
 	{path: "group", note: "`gateway.networking.k8s.io`.", test: "config TestEnvoyFilterCompiles"},
@@ -52,16 +52,16 @@ var envoyFilterFields = fieldTable([]field{
 	{path: "name", note: "`virtualInbound`, or a gateway's `ADDRESS_PORT`.", test: "config TestEnvoyFilterCompiles"},
 	{path: "listenerFilter", note: "Ignored: the PROXY header is always read first.", test: "config TestEnvoyFilterCompiles"},
 	{path: "filterChain.destinationPort", note: "Like `portNumber`.", test: "config TestEnvoyFilterCompiles"},
-	{path: "filterChain.sni", note: "A host of a gateway's TLS server.", test: "internal/envoyfilter TestPatchesMatchPlaces"},
+	{path: "filterChain.sni", note: "A host of a gateway's TLS server.", test: "rule/envoyfilter TestPatchesMatchPlaces"},
 	{path: "filterChain.filter.name", values: []string{managerName, "envoy.http_connection_manager", tcpProxyName},
 		test: envoyFilterTest},
 	{path: "filterChain.filter.subFilter.name", note: "The [anchor](#order-of-filters).",
-		test: "internal/envoyfilter TestFiltersKeepIstiosOrder"},
+		test: "rule/envoyfilter TestFiltersKeepIstiosOrder"},
 }), beneath([]string{"spec.configPatches.match.routeConfiguration"}, []field{
 	{path: "portNumber", note: "Like the listener's.", test: envoyFilterTest},
-	{path: "portName", note: "Of a gateway's TLS server.", test: "internal/envoyfilter TestPatchesMatchPlaces"},
+	{path: "portName", note: "Of a gateway's TLS server.", test: "rule/envoyfilter TestPatchesMatchPlaces"},
 	{path: "gateway", note: "`NAMESPACE/NAME`. As in Istio, it matches only TLS servers.",
-		test: "internal/envoyfilter TestPatchesMatchPlaces"},
+		test: "rule/envoyfilter TestPatchesMatchPlaces"},
 	{path: "name", note: "`http.PORT`, `https.PORT.PORT_NAME.GATEWAY.NAMESPACE`, or a sidecar's inbound name.",
 		test: "config TestEnvoyFilterCompiles"},
 	{path: "vhost.name", note: "A gateway's `HOST:PORT`, or a sidecar's inbound name.", test: envoyFilterTest},

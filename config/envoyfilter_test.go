@@ -4,9 +4,9 @@ import (
 	"strings"
 	"testing"
 
-	"isthmus.dev/isthmus/internal/envoyfilter"
 	"isthmus.dev/isthmus/mesh"
 	"isthmus.dev/isthmus/rule"
+	"isthmus.dev/isthmus/rule/envoyfilter"
 )
 
 const envoyTypes = "type.googleapis.com/envoy.extensions."

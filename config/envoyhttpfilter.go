@@ -21,9 +21,9 @@ import (
 	"google.golang.org/protobuf/types/known/anypb"
 	istio "istio.io/api/networking/v1alpha3"
 
-	"isthmus.dev/isthmus/internal/envoyfilter"
-	"isthmus.dev/isthmus/internal/settings"
 	"isthmus.dev/isthmus/mesh"
+	"isthmus.dev/isthmus/mesh/settings"
+	"isthmus.dev/isthmus/rule/envoyfilter"
 )
 
 // formerFilterNames are those that Envoy has deprecated and Istio still matches.

@@ -13,8 +13,8 @@ import (
 	"google.golang.org/protobuf/types/known/anypb"
 	"google.golang.org/protobuf/types/known/wrapperspb"
 
-	"isthmus.dev/isthmus/internal/envoyfilter"
 	"isthmus.dev/isthmus/rule"
+	"isthmus.dev/isthmus/rule/envoyfilter"
 )
 
 // envoyReader decodes the Envoy messages in an EnvoyFilter. An Any can be of a type that this program does not know, so each is

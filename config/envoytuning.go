@@ -16,7 +16,7 @@ import (
 	"google.golang.org/protobuf/types/known/wrapperspb"
 	istio "istio.io/api/networking/v1alpha3"
 
-	"isthmus.dev/isthmus/internal/envoyfilter"
+	"isthmus.dev/isthmus/rule/envoyfilter"
 )
 
 // The fields of a connection manager that a patch may set. Those of sidecars do not affect the connections between proxies.

@@ -6,7 +6,7 @@ import (
 
 	"go.yaml.in/yaml/v3"
 
-	"isthmus.dev/isthmus/internal/guard"
+	"isthmus.dev/isthmus/rule/guard"
 )
 
 // alternative is a supported feature that replaces a common use of an extension.

@@ -3,16 +3,15 @@ package config
 import (
 	"slices"
 
-	"isthmus.dev/isthmus/internal/settings"
-	"isthmus.dev/isthmus/internal/spill"
 	"isthmus.dev/isthmus/mesh"
+	"isthmus.dev/isthmus/mesh/settings"
 	"isthmus.dev/isthmus/rule"
 )
 
 // spill returns the object's settings for spill-over.
-func (m *maker) spill() spill.Settings {
+func (m *maker) spill() rule.Spill {
 	onLoad, threshold := m.setting(settings.SpillOnLoad), m.setting(settings.FailoverThreshold)
-	return spill.Settings{OnLoad: onLoad.Bool, HasOnLoad: onLoad.Set, Threshold: uint8(threshold.Int), HasThreshold: threshold.Set}
+	return rule.Spill{OnLoad: onLoad.Bool, HasOnLoad: onLoad.Set, Threshold: uint8(threshold.Int), HasThreshold: threshold.Set}
 }
 
 // checkSpillOnLoad reports a DestinationRule that requests both spill-over by load and consistent hashing.

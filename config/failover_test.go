@@ -5,7 +5,6 @@ import (
 	"strings"
 	"testing"
 
-	"isthmus.dev/isthmus/internal/spill"
 	"isthmus.dev/isthmus/mesh"
 	"isthmus.dev/isthmus/rule"
 )
@@ -25,20 +24,20 @@ func TestSpillAnnotations(t *testing.T) {
 	const plain, hashed = "{host: web}", "{host: web, trafficPolicy: {loadBalancer: {consistentHash: {useSourceIp: true}}}}"
 	for _, c := range []struct {
 		annotations, spec string
-		want              spill.Settings
+		want              rule.Spill
 		finding           string
 	}{
-		{`isthmus.dev/failover-threshold: "0"`, plain, spill.Settings{HasThreshold: true}, ""},
-		{`isthmus.dev/failover-threshold: " 100"`, plain, spill.Settings{Threshold: 100, HasThreshold: true}, ""},
-		{`isthmus.dev/failover-threshold: "101"`, plain, spill.Settings{}, "from 0 to 100"},
-		{`isthmus.dev/failover-threshold: "-1"`, plain, spill.Settings{}, "from 0 to 100"},
-		{`isthmus.dev/failover-threshold: "50%"`, plain, spill.Settings{}, "from 0 to 100"},
-		{`isthmus.dev/failover-threshold: ""`, plain, spill.Settings{}, "from 0 to 100"},
-		{`isthmus.dev/spill-on-load: "True"`, plain, spill.Settings{OnLoad: true, HasOnLoad: true}, ""},
-		{`isthmus.dev/spill-on-load: "false"`, plain, spill.Settings{HasOnLoad: true}, ""},
-		{`isthmus.dev/spill-on-load: "yes"`, plain, spill.Settings{}, "neither true nor false"},
-		{`isthmus.dev/spill-on-load: "true"`, hashed, spill.Settings{OnLoad: true, HasOnLoad: true}, "consistentHash"},
-		{`isthmus.dev/failover: "false"`, plain, spill.Settings{}, "no effect on a DestinationRule"},
+		{`isthmus.dev/failover-threshold: "0"`, plain, rule.Spill{HasThreshold: true}, ""},
+		{`isthmus.dev/failover-threshold: " 100"`, plain, rule.Spill{Threshold: 100, HasThreshold: true}, ""},
+		{`isthmus.dev/failover-threshold: "101"`, plain, rule.Spill{}, "from 0 to 100"},
+		{`isthmus.dev/failover-threshold: "-1"`, plain, rule.Spill{}, "from 0 to 100"},
+		{`isthmus.dev/failover-threshold: "50%"`, plain, rule.Spill{}, "from 0 to 100"},
+		{`isthmus.dev/failover-threshold: ""`, plain, rule.Spill{}, "from 0 to 100"},
+		{`isthmus.dev/spill-on-load: "True"`, plain, rule.Spill{OnLoad: true, HasOnLoad: true}, ""},
+		{`isthmus.dev/spill-on-load: "false"`, plain, rule.Spill{HasOnLoad: true}, ""},
+		{`isthmus.dev/spill-on-load: "yes"`, plain, rule.Spill{}, "neither true nor false"},
+		{`isthmus.dev/spill-on-load: "true"`, hashed, rule.Spill{OnLoad: true, HasOnLoad: true}, "consistentHash"},
+		{`isthmus.dev/failover: "false"`, plain, rule.Spill{}, "no effect on a DestinationRule"},
 	} {
 		o, findings := annotated(t, KindDestinationRule, "web", c.annotations, c.spec)
 		if o.Policy.Spill != c.want {

@@ -5,7 +5,7 @@ import (
 
 	"go.yaml.in/yaml/v3"
 
-	"isthmus.dev/isthmus/internal/foreign"
+	"isthmus.dev/isthmus/internal/untrusted"
 	"isthmus.dev/isthmus/mesh"
 )
 
@@ -69,4 +69,4 @@ func (p place) level(level mesh.Level, code, object, path, format string, args .
 }
 
 // clip shortens what may repeat a value of any length.
-func clip(text string) string { return foreign.Clip(text, 600) }
+func clip(text string) string { return untrusted.Clip(text, 600) }

@@ -160,12 +160,12 @@ func (m *maker) trouble(at step, reason, message string) rule.Problem {
 }
 
 var referenceGrantFields = fieldTable([]field{
-	{path: "spec.from.group", test: "controlplane/internal/attach TestGrants"},
-	{path: "spec.from.kind", note: "`Gateway`, `ListenerSet`, or the kind of a route. A route needs a grant only for its Gateway parents.", test: "controlplane/internal/attach TestGrants"},
-	{path: "spec.from.namespace", test: "controlplane/internal/attach TestGrants"},
-	{path: "spec.to.group", test: "controlplane/internal/attach TestGrants"},
-	{path: "spec.to.kind", note: "`Secret`, `Service` or `ServiceImport`.", test: "controlplane/internal/attach TestGrants"},
-	{path: "spec.to.name", standard: "all", test: "controlplane/internal/attach TestGrants"},
+	{path: "spec.from.group", test: "controlplane/world/attach TestGrants"},
+	{path: "spec.from.kind", note: "`Gateway`, `ListenerSet`, or the kind of a route. A route needs a grant only for its Gateway parents.", test: "controlplane/world/attach TestGrants"},
+	{path: "spec.from.namespace", test: "controlplane/world/attach TestGrants"},
+	{path: "spec.to.group", test: "controlplane/world/attach TestGrants"},
+	{path: "spec.to.kind", note: "`Secret`, `Service` or `ServiceImport`.", test: "controlplane/world/attach TestGrants"},
+	{path: "spec.to.name", standard: "all", test: "controlplane/world/attach TestGrants"},
 })
 
 func lowerReferenceGrant(m *maker, in *gatewayv1.ReferenceGrant) *rule.Object {

@@ -11,8 +11,8 @@ import (
 	"google.golang.org/protobuf/types/known/wrapperspb"
 	meshconfig "istio.io/api/mesh/v1alpha1"
 
-	"isthmus.dev/isthmus/internal/settings"
 	"isthmus.dev/isthmus/mesh"
+	"isthmus.dev/isthmus/mesh/settings"
 	"isthmus.dev/isthmus/rule"
 )
 

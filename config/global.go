@@ -6,8 +6,8 @@ import (
 	"go.yaml.in/yaml/v3"
 	corev1 "k8s.io/api/core/v1"
 
-	"isthmus.dev/isthmus/internal/settings"
 	"isthmus.dev/isthmus/mesh"
+	"isthmus.dev/isthmus/mesh/settings"
 )
 
 // KindNamespace is the kind of a Namespace. One that sets [mesh.AnnotationGlobal] is mesh configuration, and is filed in itself.

@@ -5,9 +5,9 @@ import (
 	"slices"
 	"strings"
 
-	"isthmus.dev/isthmus/internal/hostowners"
-	"isthmus.dev/isthmus/internal/settings"
 	"isthmus.dev/isthmus/mesh"
+	"isthmus.dev/isthmus/mesh/settings"
+	"isthmus.dev/isthmus/rule"
 )
 
 func isHostSuffix(row string) bool {
@@ -15,12 +15,12 @@ func isHostSuffix(row string) bool {
 }
 
 // hostOwners returns the table of MeshSettings, or nil.
-func (m *maker) hostOwners() hostowners.Table {
+func (m *maker) hostOwners() rule.HostOwners {
 	value := m.setting(settings.HostOwners)
 	if len(value.Map) == 0 {
 		return nil
 	}
-	table := hostowners.Table{}
+	table := rule.HostOwners{}
 	for _, row := range slices.Sorted(maps.Keys(value.Map)) {
 		at := step{"spec", settings.HostOwners.Field, row}
 		if !isHostSuffix(row) {
@@ -31,7 +31,7 @@ func (m *maker) hostOwners() hostowners.Table {
 				m.invalid(at, "%.64q is not a namespace", namespace)("list namespaces by name, or write [] for only the root namespaces")
 			}
 		}
-		key := hostowners.Canonical(row)
+		key := rule.CanonicalHost(row)
 		table[key] = append(table[key], value.Map[row]...)
 	}
 	return table

@@ -6,8 +6,8 @@ import (
 	"strings"
 	"testing"
 
-	"isthmus.dev/isthmus/internal/ipstack"
 	"isthmus.dev/isthmus/mesh"
+	"isthmus.dev/isthmus/mesh/ipstack"
 )
 
 func TestAddressesAreJudgedByTheIPStack(t *testing.T) {

@@ -7,19 +7,19 @@ import (
 
 	"go.yaml.in/yaml/v3"
 
-	"isthmus.dev/isthmus/internal/istioinstall"
+	"isthmus.dev/isthmus/config/istio"
 )
 
 // IstioConfiguration returns Istio's meshConfigs and root certificate in files. [Decode] skips these objects, and reports
 // the documents that cannot be read.
-func IstioConfiguration(files []File, defaultNamespace string) (out istioinstall.Configuration) {
+func IstioConfiguration(files []File, defaultNamespace string) (out istio.Configuration) {
 	in := reader{r: &report{}, each: func(doc document) {
 		field := istioField(doc.root)
 		if field == "" {
 			return
 		}
 		meta := child(doc.root, "metadata")
-		s := istioinstall.Source{
+		s := istio.Source{
 			Kind: text(doc.root, "kind"), Namespace: cmp.Or(text(meta, "namespace"), defaultNamespace, "default"), Name: text(meta, "name"),
 			File: doc.file, Line: doc.root.Line,
 		}
@@ -27,14 +27,14 @@ func IstioConfiguration(files []File, defaultNamespace string) (out istioinstall
 		switch {
 		case field == "spec":
 			s.Text, s.Err = jsonText(value)
-		case s.Name == istioinstall.RootMap:
-			s.Text, out.Root = text(value, istioinstall.RootKey), &s
+		case s.Name == istio.RootMap:
+			s.Text, out.Root = text(value, istio.RootKey), &s
 			out.Roots = append(out.Roots, s)
 			return
-		case child(value, istioinstall.MeshKey).Kind != yaml.ScalarNode:
+		case child(value, istio.MeshKey).Kind != yaml.ScalarNode:
 			s.Err = errors.New("data.mesh must be a string; write it as a block scalar (mesh: |)")
 		default:
-			s.Text = text(value, istioinstall.MeshKey)
+			s.Text = text(value, istio.MeshKey)
 		}
 		out.MeshConfigs = append(out.MeshConfigs, s)
 	}}
@@ -66,7 +66,7 @@ func istioField(root *yaml.Node) string {
 		return "spec"
 	case group != "" || kind != "ConfigMap":
 		return ""
-	case name == istioinstall.RootMap, istioinstall.MayHoldMeshConfig(name) && child(child(root, "data"), istioinstall.MeshKey) != nil:
+	case name == istio.RootMap, istio.MayHoldMeshConfig(name) && child(child(root, "data"), istio.MeshKey) != nil:
 		return "data"
 	}
 	return ""

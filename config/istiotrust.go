@@ -8,9 +8,9 @@ import (
 	"strconv"
 	"strings"
 
-	"isthmus.dev/isthmus/internal/istiotrust"
-	"isthmus.dev/isthmus/internal/settings"
 	"isthmus.dev/isthmus/mesh"
+	"isthmus.dev/isthmus/mesh/settings"
+	"isthmus.dev/isthmus/rule/istiotrust"
 )
 
 // istioTrust returns the field trustIstio of MeshSettings, or nil.

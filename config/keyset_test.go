@@ -5,12 +5,12 @@ import (
 	"strings"
 	"testing"
 
-	"isthmus.dev/isthmus/internal/issuer"
+	"isthmus.dev/isthmus/test/kit/fakes"
 )
 
 // TestKeySet: what of a key set can verify is kept, and one without any is none.
 func TestKeySet(t *testing.T) {
-	ec := strings.TrimSuffix(strings.TrimPrefix(issuer.Keys(issuer.New(t, "a")), `{"keys":[`), "]}")
+	ec := strings.TrimSuffix(strings.TrimPrefix(fakes.IssuerKeys(fakes.NewIssuer(t, "a")), `{"keys":[`), "]}")
 	rsa := `{"kty":"RSA","e":"AQAB","kid":"r","n":"` + strings.Repeat("_", 342) + `"}`
 	okp := `{"kty":"OKP","crv":"Ed25519","x":"11qYAYKxCrfVS_7TyWQHOg7hcvPapiMlrwIaaPcHURo","n":"left out"}`
 	for _, c := range []struct {

@@ -3,7 +3,7 @@ package config
 import (
 	meshconfig "istio.io/api/mesh/v1alpha1"
 
-	"isthmus.dev/isthmus/internal/settings"
+	"isthmus.dev/isthmus/mesh/settings"
 	"isthmus.dev/isthmus/rule"
 )
 

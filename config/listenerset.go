@@ -11,7 +11,7 @@ import (
 	"isthmus.dev/isthmus/rule"
 )
 
-const listenerSetTest = "controlplane/internal/attach TestListenerSetAdmission"
+const listenerSetTest = "controlplane/world/attach TestListenerSetAdmission"
 
 var listenerSetFields = fieldTable(slices.Concat(beneath([]string{"spec.parentRef"}, []field{
 	{path: "group", standard: gatewayAPIGroup, test: listenerSetTest},

@@ -7,8 +7,8 @@ import (
 	"strings"
 
 	"isthmus.dev/isthmus/mesh"
-	"isthmus.dev/isthmus/mesh/accesslog"
 	"isthmus.dev/isthmus/rule"
+	"isthmus.dev/isthmus/xds/accesslog"
 )
 
 // logOperator matches an escaped percent sign, or %NAME(ARGUMENT):LENGTH%. An argument may contain parentheses and percent signs.
@@ -26,7 +26,7 @@ func (m *maker) replaceUnsupportedOperators(s *rule.Sink, at []any) {
 			return format // the caller rejects it
 		}
 		return logOperator.ReplaceAllStringFunc(format, func(operator string) string {
-			if _, err := accesslog.Parse(operator); err == nil {
+			if _, err := accesslog.ParseFormat(operator); err == nil {
 				return operator
 			}
 			replaced[operator] = true

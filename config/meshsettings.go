@@ -17,11 +17,11 @@ import (
 	"google.golang.org/protobuf/types/known/wrapperspb"
 	meshconfig "istio.io/api/mesh/v1alpha1"
 
-	"isthmus.dev/isthmus/internal/flowcontrol"
-	"isthmus.dev/isthmus/internal/settings"
 	"isthmus.dev/isthmus/mesh"
+	"isthmus.dev/isthmus/mesh/settings"
 	"isthmus.dev/isthmus/rule"
 	"isthmus.dev/isthmus/rule/resilience"
+	"isthmus.dev/isthmus/xds/tuning"
 )
 
 // MeshSettingsName is the name of the one MeshSettings of a cluster; it is in mesh.SystemNamespace.
@@ -108,7 +108,7 @@ func lowerMeshSettings(m *maker, spec *meshconfig.MeshConfig) *rule.Object {
 			"count only proxies that all ingress traffic passes through: clients can forge the other addresses in x-forwarded-for")
 	}
 	out.Gateway = m.gatewaySettings(spec.GetDefaultConfig())
-	out.Protocols.WideGateways = out.Gateway.StreamWindow.Value >= flowcontrol.WideWindow
+	out.Protocols.WideGateways = out.Gateway.StreamWindow.Value >= tuning.WideWindow
 	out.Unreachable = rule.UnreachablePolicy(m.setting(settings.UnreachableExporters).Text)
 	if lb := spec.LocalityLbSetting; lb != nil {
 		out.Localities.Setting = m.locality(lb, []any{"spec", "localityLbSetting"})

@@ -11,7 +11,7 @@ import (
 	meshconfig "istio.io/api/mesh/v1alpha1"
 	telemetry "istio.io/api/telemetry/v1alpha1"
 
-	"isthmus.dev/isthmus/internal/meshverdict"
+	"isthmus.dev/isthmus/config/istio"
 	"isthmus.dev/isthmus/mesh"
 	"isthmus.dev/isthmus/rule"
 )
@@ -71,19 +71,19 @@ func (m *maker) meshTracing(t *meshconfig.Tracing) *rule.Tracing {
 type skippedField struct {
 	key     *yaml.Node
 	path    string
-	verdict meshverdict.Verdict
+	verdict istio.Verdict
 	note    string
 }
 
 // judge handles a field of MeshConfig that MeshSettings does not apply. Decoding the spec checks the types of those that it skips.
 func (w *walker) judge(key, value *yaml.Node, s schema, path, plain string) {
-	row, listed := meshverdict.Of(strings.TrimPrefix(plain, "spec."))
+	row, listed := istio.MeshConfigFieldOf(strings.TrimPrefix(plain, "spec."))
 	switch verdict := row.For(value.Value); {
 	case !listed && s.shape() == shapeObject:
 		w.value(value, s, path, plain)
 	case value.Kind == yaml.SequenceNode && len(value.Content) == 0, value.Tag == "!!str" && value.Value == "":
 		// The field is not set.
-	case verdict == meshverdict.AlreadySo || verdict == meshverdict.NoMeaning:
+	case verdict == istio.AlreadySo || verdict == istio.NoMeaning:
 		if verdict != row.Verdict {
 			row.Note = "Isthmus behaves as this value specifies"
 		}

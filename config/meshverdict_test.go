@@ -16,7 +16,7 @@ import (
 	security "istio.io/api/security/v1beta1"
 	telemetry "istio.io/api/telemetry/v1alpha1"
 
-	"isthmus.dev/isthmus/internal/meshverdict"
+	istioconfig "isthmus.dev/isthmus/config/istio"
 	"isthmus.dev/isthmus/mesh"
 	"isthmus.dev/isthmus/rule"
 )
@@ -35,18 +35,18 @@ func TestEveryMeshConfigFieldHasAVerdict(t *testing.T) {
 			}
 			return
 		}
-		row, ok := meshverdict.Of(path)
+		row, ok := istioconfig.MeshConfigFieldOf(path)
 		switch applied := meshSettingsFields.of("spec."+path) == supported; {
 		case !ok:
-			t.Errorf("%s needs a row in internal/meshverdict", path)
-		case applied != (row.Verdict == meshverdict.Applied):
+			t.Errorf("%s needs a row in config/istio", path)
+		case applied != (row.Verdict == istioconfig.Applied):
 			t.Errorf("%s has the verdict %q, but its being in the table of MeshSettings is %t", path, row.Verdict, applied)
 		case !applied && row.Note == "":
 			t.Errorf("%s needs a note", path)
 		}
 	}
 	visit("", protoSchema{message: (&meshconfig.MeshConfig{}).ProtoReflect().Descriptor()})
-	for _, row := range meshverdict.All() {
+	for _, row := range istioconfig.MeshConfigFields() {
 		if !paths[row.Path] {
 			t.Errorf("the row %s is a duplicate, or names no field of MeshConfig", row.Path)
 		}

@@ -3,7 +3,7 @@ package config
 import (
 	"slices"
 
-	"isthmus.dev/isthmus/api/grant"
+	"isthmus.dev/isthmus/api/crdpb"
 	"isthmus.dev/isthmus/mesh"
 	"isthmus.dev/isthmus/rule"
 )
@@ -19,10 +19,10 @@ var observerGrantFields = fieldTable([]field{
 const maxObservers = 1000
 
 // lowerObserverGrant makes the grant of one object.
-func lowerObserverGrant(m *maker, spec *grant.ObserverGrant) *rule.Object {
+func lowerObserverGrant(m *maker, spec *crdpb.ObserverGrant) *rule.Object {
 	out := &rule.Observers{Origin: m.origin()}
 	out.Namespaces = spec.Namespaces
-	out.Callers, out.Traces = slices.Contains(spec.Include, grant.Include_callers), slices.Contains(spec.Include, grant.Include_traces)
+	out.Callers, out.Traces = slices.Contains(spec.Include, crdpb.Include_callers), slices.Contains(spec.Include, crdpb.Include_traces)
 	for _, list := range []struct {
 		field string
 		names []string

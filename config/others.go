@@ -7,10 +7,10 @@ import (
 
 	"go.yaml.in/yaml/v3"
 
-	"isthmus.dev/isthmus/internal/guard"
-	"isthmus.dev/isthmus/internal/istioinstall"
-	"isthmus.dev/isthmus/internal/nearest"
+	"isthmus.dev/isthmus/config/istio"
+	"isthmus.dev/isthmus/internal/hint"
 	"isthmus.dev/isthmus/mesh"
+	"isthmus.dev/isthmus/rule/guard"
 )
 
 // API groups that need special treatment.
@@ -63,7 +63,7 @@ func othersKind(group, kind string) bool {
 	case group == "install.istio.io": // IstioOperator
 		return !namesake
 	case group == multiclusterGroup: // shared with the ClusterProfile and Work APIs
-		return !namesake && !strings.HasPrefix(strings.ToLower(kind), "s") && len(nearest.Of(kind, []string{KindServiceExport}, 1)) == 0
+		return !namesake && !strings.HasPrefix(strings.ToLower(kind), "s") && len(hint.Nearest(kind, []string{KindServiceExport}, 1)) == 0
 	case !strings.Contains(group, "."): // the group of a custom resource has a dot
 		return false
 	case strings.HasSuffix("."+group, ".istio.io"), strings.HasSuffix("."+group, ".isthmus.dev"):
@@ -71,7 +71,7 @@ func othersKind(group, kind string) bool {
 	case namesake && (strings.Contains(group, "istio") || strings.Contains(group, "isthmus")):
 		return false
 	}
-	return len(group) > mesh.MaxObjectName || !slices.ContainsFunc(meshGroups, func(ours string) bool { return nearest.Distance(group, ours) <= 2 })
+	return len(group) > mesh.MaxObjectName || !slices.ContainsFunc(meshGroups, func(ours string) bool { return hint.Distance(group, ours) <= 2 })
 }
 
 func splitAPIVersion(apiVersion string) (group, version string) {
@@ -153,8 +153,8 @@ func findKind(doc document, o Object, r *report) (kind, bool) {
 		report(mesh.CodeNotSupported, "kind", "kind %s of %s is not supported yet", o.Kind, group)("%s", alternativeTo(o.Kind, doc.root))
 	case istioField(doc.root) != "":
 		skip("configures Istio's installation")("isthmus migrate prints the MeshSettings and Helm values that match it")
-	case istioinstall.OtherMesh(group) != "":
-		skip("configures " + istioinstall.OtherMesh(group))("Isthmus does not enforce it; rewrite it in Istio's API before its pods move")
+	case istio.OtherMesh(group) != "":
+		skip("configures " + istio.OtherMesh(group))("Isthmus does not enforce it; rewrite it in Istio's API before its pods move")
 	case group != gatewayAPIGroup && othersKind(group, o.Kind):
 		if fix := skip("is not mesh configuration"); ok {
 			fix("apply it with kubectl; if you meant the mesh's %s, set apiVersion: %s", o.Kind, k.APIVersion())
@@ -166,7 +166,7 @@ func findKind(doc document, o Object, r *report) (kind, bool) {
 	default:
 		fix := report(mesh.CodeUnknownKind, "kind", "unknown kind %s in %q", o.Kind, o.APIVersion)
 		names := slices.Sorted(maps.Keys(kinds()))
-		if like := nearest.Of(o.Kind, names, 1); len(like) > 0 {
+		if like := hint.Nearest(o.Kind, names, 1); len(like) > 0 {
 			fix("did you mean %s?", like[0])
 		} else {
 			fix("supported kinds: %s", strings.Join(names, ", "))

@@ -13,7 +13,6 @@ import (
 	"google.golang.org/protobuf/reflect/protorange"
 	"google.golang.org/protobuf/reflect/protoreflect"
 
-	"isthmus.dev/isthmus/internal/requestchange"
 	"isthmus.dev/isthmus/mesh"
 	"isthmus.dev/isthmus/mesh/traffic"
 	"isthmus.dev/isthmus/rule"
@@ -156,9 +155,9 @@ func (p *producer) restrictActions(r *rule.HTTP) bool {
 	r.Filters = slices.DeleteFunc(slices.Clone(r.Filters), func(f rule.Filter) bool {
 		return exceeds(names[f.Place], f.Route, &routev3.Route{})
 	})
-	if rewrite, rest := requestchange.OfAction(r.Other); exceeds("the rewrite", rewrite, &routev3.RouteAction{}) {
+	if rewrite, rest := rule.RequestChangeOfAction(r.Other); exceeds("the rewrite", rewrite, &routev3.RouteAction{}) {
 		r.Other = rest
-		_, r.Idempotent = requestchange.OfAction(r.Idempotent)
+		_, r.Idempotent = rule.RequestChangeOfAction(r.Idempotent)
 	}
 	return true
 }

@@ -21,7 +21,7 @@ import (
 	"google.golang.org/protobuf/types/known/durationpb"
 	"google.golang.org/protobuf/types/known/wrapperspb"
 
-	"isthmus.dev/isthmus/api/limit"
+	"isthmus.dev/isthmus/api/crdpb"
 	"isthmus.dev/isthmus/rule"
 )
 
@@ -52,7 +52,7 @@ const (
 	keyLength = 128
 )
 
-var units = map[limit.Unit]time.Duration{limit.Unit_SECOND: time.Second, limit.Unit_MINUTE: time.Minute, limit.Unit_HOUR: time.Hour, limit.Unit_DAY: 24 * time.Hour}
+var units = map[crdpb.Unit]time.Duration{crdpb.Unit_SECOND: time.Second, crdpb.Unit_MINUTE: time.Minute, crdpb.Unit_HOUR: time.Hour, crdpb.Unit_DAY: 24 * time.Hour}
 
 // nothing stands for a key that a request has not.
 const nothing = "-"
@@ -61,7 +61,7 @@ const nothing = "-"
 const limitKeys = "isthmus.limits"
 
 // lowerRateLimit makes the limits of one RateLimit.
-func lowerRateLimit(m *maker, spec *limit.RateLimit) *rule.Object {
+func lowerRateLimit(m *maker, spec *crdpb.RateLimit) *rule.Object {
 	a := &rule.Access{Origin: m.origin(), Since: m.item.Created, Labels: m.selected(spec.GetSelector().GetMatchLabels(), "spec", "selector", "matchLabels")}
 	for _, l := range spec.Limits {
 		a.Paths = a.Paths || len(l.GetMatch().GetPaths()) > 0
@@ -79,7 +79,7 @@ func lowerRateLimit(m *maker, spec *limit.RateLimit) *rule.Object {
 }
 
 // limit makes one: what is counted under which names, and how many of each pass.
-func (m *maker) limit(l *limit.Limit, c *counting, at ...any) rule.Limit {
+func (m *maker) limit(l *crdpb.Limit, c *counting, at ...any) rule.Limit {
 	below := func(steps ...any) []any { return append(slices.Clone(at), steps...) }
 	out := rule.Limit{Origin: m.origin(at...)}
 	if l.GetRequests() == 0 || l.GetRequests() > maxRequests {
@@ -132,7 +132,7 @@ func byMetadata(key, namespace, name string) *routev3.RateLimit_Action {
 }
 
 // counted are the conditions of a match; every request has a method.
-func (m *maker) counted(in *limit.Match, at []any) []*routev3.HeaderMatcher {
+func (m *maker) counted(in *crdpb.Match, at []any) []*routev3.HeaderMatcher {
 	below := func(steps ...any) []any { return append(slices.Clone(at), steps...) }
 	m.words(in.GetMethods(), below("methods"))
 	m.words(in.GetPaths(), below("paths"))
@@ -171,7 +171,7 @@ func (m *maker) counted(in *limit.Match, at []any) []*routev3.HeaderMatcher {
 const maxClaimDepth = 16
 
 // limitKey has what tells callers apart read into the metadata of the limits, and gives its name there.
-func (m *maker) limitKey(k *limit.Key, out *rule.Limit, at []any) string {
+func (m *maker) limitKey(k *crdpb.Key, out *rule.Limit, at []any) string {
 	header, name, read := strings.ToLower(k.GetHeader()), "", &headersv3.Config_Rule{}
 	pattern := beginning
 	switch set := min(len(header), 1) + min(len(k.GetClaim()), 1); {

@@ -9,7 +9,7 @@ import (
 
 	"github.com/rogpeppe/go-internal/txtar"
 
-	"isthmus.dev/isthmus/internal/golden"
+	"isthmus.dev/isthmus/test/kit/golden"
 )
 
 // TestReference checks each kind's page in docs/reference against its field table, compiles the page's example, and checks that

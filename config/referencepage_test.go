@@ -10,7 +10,7 @@ import (
 
 	"github.com/rogpeppe/go-internal/txtar"
 
-	"isthmus.dev/isthmus/internal/meshverdict"
+	"isthmus.dev/isthmus/config/istio"
 	"isthmus.dev/isthmus/mesh"
 )
 
@@ -74,13 +74,13 @@ func writeVerdicts(b *bytes.Buffer) {
 	fmt.Fprintf(b, "\n## Other fields of MeshConfig\n\nThe supported fields are applied. A field that is already so, or has no meaning here, "+
 		"is skipped with the note %s. An unsupported one is rejected with %s, unless it is empty.\n\n| Field | Verdict | Note |\n|---|---|---|\n",
 		findingLink(mesh.CodeMeshConfigSkipped), findingLink(mesh.CodeNotSupported))
-	rows := slices.DeleteFunc(meshverdict.All(), func(r meshverdict.Row) bool {
-		return r.Verdict == meshverdict.Applied || meshSettingsFields.of("spec."+r.Path) == refused
+	rows := slices.DeleteFunc(istio.MeshConfigFields(), func(r istio.MeshConfigField) bool {
+		return r.Verdict == istio.Applied || meshSettingsFields.of("spec."+r.Path) == refused
 	})
-	slices.SortStableFunc(rows, func(a, b meshverdict.Row) int { return int(a.Verdict - b.Verdict) })
+	slices.SortStableFunc(rows, func(a, b istio.MeshConfigField) int { return int(a.Verdict - b.Verdict) })
 	for len(rows) > 0 {
 		first, paths := rows[0], []string(nil)
-		rows = slices.DeleteFunc(rows, func(r meshverdict.Row) bool {
+		rows = slices.DeleteFunc(rows, func(r istio.MeshConfigField) bool {
 			alike := r.Verdict == first.Verdict && r.Note == first.Note && slices.Equal(r.Except, first.Except)
 			if alike {
 				paths = append(paths, r.Path)

@@ -7,7 +7,7 @@ import (
 
 	istio "istio.io/api/networking/v1alpha3"
 
-	"isthmus.dev/isthmus/internal/nearest"
+	"isthmus.dev/isthmus/internal/hint"
 	"isthmus.dev/isthmus/rule/resilience"
 )
 
@@ -53,7 +53,7 @@ func (m *maker) retries(r *istio.HTTPRetry, at []any) *resilience.Retries {
 			continue
 		}
 		fix := m.invalid(steps("retryOn"), "unknown retry condition %q", c)
-		if like := nearest.Of(c, resilience.Conditions(), 1); len(like) > 0 {
+		if like := hint.Nearest(c, resilience.Conditions(), 1); len(like) > 0 {
 			fix("did you mean %q?", like[0])
 		} else {
 			fix("use a status code, or one of: %s", strings.Join(resilience.Conditions(), ", "))

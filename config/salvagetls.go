@@ -6,7 +6,7 @@ import (
 	"reflect"
 	"slices"
 
-	"isthmus.dev/isthmus/internal/boundary"
+	"isthmus.dev/isthmus/mesh"
 	"isthmus.dev/isthmus/rule"
 )
 
@@ -14,7 +14,7 @@ import (
 // If that loses a part of a demand for TLS, the host is closed: the rest could verify the server less strictly, or send plaintext.
 func (s *salvage) destinationRule(stored map[string]any) (out *rule.Object, effect string) {
 	demands := tlsDemands(s.spec)
-	bounded := lookup(stored, "metadata", "annotations", boundary.Annotation) != nil
+	bounded := lookup(stored, "metadata", "annotations", mesh.BoundaryAnnotation) != nil
 	if len(demands) == 0 && !bounded {
 		return nil, ""
 	}

@@ -7,8 +7,8 @@ import (
 
 	istio "istio.io/api/networking/v1alpha3"
 
-	"isthmus.dev/isthmus/internal/ipstack"
 	"isthmus.dev/isthmus/mesh"
+	"isthmus.dev/isthmus/mesh/ipstack"
 )
 
 // serviceEntryFields says what is done with each field of networking.istio.io ServiceEntry. Its hosts become services as others are.

@@ -16,7 +16,7 @@ import (
 	"google.golang.org/protobuf/types/known/durationpb"
 	"google.golang.org/protobuf/types/known/wrapperspb"
 
-	"isthmus.dev/isthmus/api/limit"
+	"isthmus.dev/isthmus/api/crdpb"
 	"isthmus.dev/isthmus/mesh"
 	"isthmus.dev/isthmus/rule"
 )
@@ -27,7 +27,7 @@ const (
 	longestCounterTimeout = time.Second
 )
 
-var silences = map[limit.OnFailure]rule.Silence{limit.OnFailure_local: rule.CountAlone, limit.OnFailure_allow: rule.LetAll, limit.OnFailure_deny: rule.LetNone}
+var silences = map[crdpb.OnFailure]rule.Silence{crdpb.OnFailure_local: rule.CountAlone, crdpb.OnFailure_allow: rule.LetAll, crdpb.OnFailure_deny: rule.LetNone}
 
 // counting is what the limits of one object ask a server; nil: each sidecar counts for itself.
 type counting struct {
@@ -36,7 +36,7 @@ type counting struct {
 }
 
 // counting reads which server counts, and how it is asked.
-func (m *maker) counting(s *limit.Shared) *counting {
+func (m *maker) counting(s *crdpb.Shared) *counting {
 	if s == nil {
 		return nil
 	}
@@ -53,7 +53,7 @@ func (m *maker) counting(s *limit.Shared) *counting {
 		m.invalid([]any{"spec", "shared", "timeout"}, "%s is not between 1ms and %s", t, longestCounterTimeout)("requests wait this long when the server is unresponsive; remove timeout to use the default, %s", counterTimeout)
 	}
 	c.filter = &ratelimitv3.RateLimit{
-		Domain: limit.Domain, Timeout: timeout, MetadataNamespace: "isthmus.counted " + m.item.Namespace + "/" + m.item.Name,
+		Domain: crdpb.LimitDomain, Timeout: timeout, MetadataNamespace: "isthmus.counted " + m.item.Namespace + "/" + m.item.Name,
 		FailureModeDeny: c.to.Silence == rule.LetNone, StatusOnError: &typev3.HttpStatus{Code: typev3.StatusCode_TooManyRequests},
 		RateLimitedAsResourceExhausted: true, EnableRetryAfterHeader: true,
 		RateLimitService: &ratelimitconfigv3.RateLimitServiceConfig{TransportApiVersion: corev3.ApiVersion_V3, GrpcService: &corev3.GrpcService{
@@ -65,16 +65,16 @@ func (m *maker) counting(s *limit.Shared) *counting {
 
 // add has the server count one limit, under what actions say.
 //
-// The server has one configuration for everybody (limit.ServerConfig): a request weighs so much that as many of them as may pass are the
+// The server has one configuration for everybody (crdpb.LimitServerConfig): a request weighs so much that as many of them as may pass are the
 // most that it lets through.
-func (c *counting) add(l *limit.Limit, actions []*routev3.RateLimit_Action) {
+func (c *counting) add(l *crdpb.Limit, actions []*routev3.RateLimit_Action) {
 	actions = slices.Clone(actions)
 	for i := len(l.GetPer()); i < maxKeysPer; i++ {
 		actions = append(actions, byValue(perKey(i), nothing))
 	}
 	c.filter.RateLimits = append(c.filter.RateLimits, &routev3.RateLimit{
 		Actions:    append(actions, byValue("unit", l.GetUnit().String())),
-		HitsAddend: &routev3.RateLimit_HitsAddend{Number: wrapperspb.UInt64(limit.Capacity / uint64(l.GetRequests()))},
+		HitsAddend: &routev3.RateLimit_HitsAddend{Number: wrapperspb.UInt64(crdpb.LimitCapacity / uint64(l.GetRequests()))},
 	})
 }
 

@@ -7,9 +7,9 @@ import (
 
 	istio "istio.io/api/networking/v1alpha3"
 
-	"isthmus.dev/isthmus/internal/guard"
 	"isthmus.dev/isthmus/mesh"
 	"isthmus.dev/isthmus/rule"
+	"isthmus.dev/isthmus/rule/guard"
 )
 
 // The sidecar's own listeners are in this range of ports, and some of them expect only local clients.

@@ -10,8 +10,8 @@ import (
 	"google.golang.org/protobuf/types/known/structpb"
 	meshconfig "istio.io/api/mesh/v1alpha1"
 
-	"isthmus.dev/isthmus/mesh/accesslog"
 	"isthmus.dev/isthmus/rule"
+	"isthmus.dev/isthmus/xds/accesslog"
 )
 
 const (
@@ -47,7 +47,7 @@ const otlpLog = "otel_envoy_accesslog"
 func (m *maker) report(spec *meshconfig.MeshConfig, out *rule.Mesh) {
 	standard := &rule.Sink{Origin: m.origin("spec"), To: rule.StandardOutput}
 	if spec.AccessLogEncoding == meshconfig.MeshConfig_JSON {
-		standard.Fields = accesslog.Fields()
+		standard.Fields = accesslog.DefaultFields()
 		if spec.AccessLogFormat != "" {
 			standard.Fields = nil
 			if err := json.Unmarshal([]byte(spec.AccessLogFormat), &standard.Fields); err != nil || len(standard.Fields) == 0 {
@@ -89,7 +89,7 @@ func (m *maker) sink(p *meshconfig.MeshConfig_ExtensionProvider, out *rule.Mesh,
 		}
 		if labels := f.GetLogFormat().GetLabels(); labels != nil {
 			if s.Fields = m.labels(labels, append(at, "logFormat", "labels")); len(s.Fields) == 0 {
-				s.Fields = accesslog.Fields()
+				s.Fields = accesslog.DefaultFields()
 			}
 		}
 		m.formats(s, append(at, "logFormat"))
@@ -138,7 +138,7 @@ func (m *maker) formats(s *rule.Sink, at []any) {
 	all := 0
 	for _, format := range append(slices.Sorted(maps.Values(s.Fields)), s.Text) {
 		all += len(format)
-		if _, err := accesslog.Parse(format); err != nil {
+		if _, err := accesslog.ParseFormat(format); err != nil {
 			m.invalid(at, "%v", err)("docs/reference/meshsettings.md lists the supported operators")
 			return
 		}

@@ -5,17 +5,17 @@ import (
 	"google.golang.org/protobuf/proto"
 	typev1 "istio.io/api/type/v1beta1"
 
-	"isthmus.dev/isthmus/internal/guard"
 	"isthmus.dev/isthmus/mesh"
 	"isthmus.dev/isthmus/rule"
+	"isthmus.dev/isthmus/rule/guard"
 )
 
 // targetFields attach a policy to Gateways of the Gateway API.
 var targetFields = beneath([]string{"spec.targetRef", "spec.targetRefs"}, []field{
-	{path: "group", note: "`gateway.networking.k8s.io`.", test: "controlplane/internal/attach TestPoliciesTargetGateways"},
+	{path: "group", note: "`gateway.networking.k8s.io`.", test: "controlplane/world/attach TestPoliciesTargetGateways"},
 	{path: "kind", note: "`Gateway`. Any other target needs a waypoint, so it has no effect: error " + mesh.CodeUnenforcedGuard + " for a security policy, and otherwise warning " + mesh.CodeNoTarget + ".", test: "config TestAcceptedAsInIstio"},
-	{path: "name", note: "See [Policies](gateway-api.md#policies).", test: "controlplane/internal/attach TestPoliciesTargetGateways"},
-	{path: "namespace", note: "Must be the policy's own.", test: "controlplane/internal/attach TestPoliciesTargetGateways"},
+	{path: "name", note: "See [Policies](gateway-api.md#policies).", test: "controlplane/world/attach TestPoliciesTargetGateways"},
+	{path: "namespace", note: "Must be the policy's own.", test: "controlplane/world/attach TestPoliciesTargetGateways"},
 })
 
 // attachable is a policy that selects either workloads or targets.

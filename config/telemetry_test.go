@@ -4,14 +4,14 @@ import (
 	"encoding/json"
 	"testing"
 
-	"isthmus.dev/isthmus/mesh/accesslog"
 	"isthmus.dev/isthmus/mesh/traffic"
 	"isthmus.dev/isthmus/rule"
+	"isthmus.dev/isthmus/xds/accesslog"
 )
 
 // FuzzTelemetry: whatever somebody writes as a condition or a format, it is refused, or what it means can be put to use.
 func FuzzTelemetry(f *testing.F) {
-	f.Add("response.code >= 400 || request.duration > duration('1s')", accesslog.Text, 12.5, "response_code")
+	f.Add("response.code >= 400 || request.duration > duration('1s')", accesslog.DefaultText, 12.5, "response_code")
 	f.Add("[[[[((((!!!!", "%REQ(:PATH?:METHOD):9%%%", -1.0, "")
 	f.Add("'a' + 'b' in ['c'] && request.path.matches('(a*)*$')", "%%%", 1e300, "\x00")
 	f.Fuzz(func(t *testing.T, condition, format string, percent float64, label string) {
@@ -43,7 +43,7 @@ func FuzzTelemetry(f *testing.F) {
 		if len(told.Caller.Logs) != 1 || len(told.Caller.Logs[0].Only.Program) == 0 || *told.Sampling > 10000 {
 			t.Errorf("%+v", told)
 		}
-		if _, err := accesslog.Parse(told.Caller.Logs[0].Text); err != nil {
+		if _, err := accesslog.ParseFormat(told.Caller.Logs[0].Text); err != nil {
 			t.Errorf("a format was accepted: %v", err)
 		}
 	})

@@ -10,7 +10,7 @@ import (
 
 	"go.yaml.in/yaml/v3"
 
-	"isthmus.dev/isthmus/internal/nearest"
+	"isthmus.dev/isthmus/internal/hint"
 	"isthmus.dev/isthmus/mesh"
 )
 
@@ -77,7 +77,7 @@ func (w *walker) objectValue(n *yaml.Node, s schema, path, plain string) {
 			fix := w.r.at(key, w.object).add(mesh.CodeUnknownField, "", fieldPath, "unknown field %q", key.Value)
 			if in := nested(s, key.Value); in != "" {
 				fix("move it under %s", in)
-			} else if like := nearest.Of(key.Value, s.fields(), 1); len(like) > 0 {
+			} else if like := hint.Nearest(key.Value, s.fields(), 1); len(like) > 0 {
 				fix("did you mean %q?", like[0])
 			} else {
 				fix("remove it; valid fields here: %s", strings.Join(s.fields(), ", "))
@@ -140,7 +140,7 @@ func (w *walker) scalar(n *yaml.Node, s schema, path, plain string) {
 	}
 	if values := s.values(); values != nil && !slices.Contains(values, n.Value) {
 		fix := w.r.at(n, w.object).add(mesh.CodeInvalid, "", path, "%q is not one of %s", n.Value, strings.Join(values, ", "))
-		if like := nearest.Of(n.Value, values, 1); len(like) > 0 {
+		if like := hint.Nearest(n.Value, values, 1); len(like) > 0 {
 			fix("did you mean %q?", like[0])
 		}
 		return

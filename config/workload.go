@@ -5,9 +5,9 @@ import (
 
 	istio "istio.io/api/networking/v1alpha3"
 
-	"isthmus.dev/isthmus/internal/istiotrust"
-	"isthmus.dev/isthmus/internal/settings"
 	"isthmus.dev/isthmus/mesh"
+	"isthmus.dev/isthmus/mesh/settings"
+	"isthmus.dev/isthmus/rule/istiotrust"
 )
 
 // AnnotationProxy says what stands beside a workload: a mesh.ProxyKind, which is mesh.EastWest for a gateway's own entry.

@@ -11,8 +11,8 @@ import (
 	istio "istio.io/api/networking/v1alpha3"
 
 	"isthmus.dev/isthmus/internal/hint"
-	"isthmus.dev/isthmus/internal/ipstack"
 	"isthmus.dev/isthmus/mesh"
+	"isthmus.dev/isthmus/mesh/ipstack"
 )
 
 // WorkloadGroup is the template for the WorkloadEntries that enrolled machines register.

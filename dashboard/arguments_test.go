@@ -12,8 +12,8 @@ import (
 
 	"google.golang.org/grpc"
 
-	"isthmus.dev/isthmus/api/admin"
-	"isthmus.dev/isthmus/dashboard/internal/scope"
+	"isthmus.dev/isthmus/api/adminpb"
+	"isthmus.dev/isthmus/dashboard/scope"
 )
 
 // responding is a control plane whose unary responses are empty, unless a function fills them.
@@ -64,17 +64,17 @@ func TestPanicFailsOnlyItsPage(t *testing.T) {
 }
 
 func TestRouteDiffsShowNoCredentials(t *testing.T) {
-	var versions []*admin.Object
+	var versions []*adminpb.Object
 	for i := range 2 {
 		header := fmt.Sprintf(`"headers":{"request":{"set":{"authorization":"hunter%d"}}},"weight":90`, i)
 		text := strings.Replace(reviewsRoute, `"weight":90`, header, 1)
-		versions = append(versions, &admin.Object{Kind: "VirtualService", Namespace: "shop", Name: "reviews", Json: []byte(text)})
+		versions = append(versions, &adminpb.Object{Kind: "VirtualService", Namespace: "shop", Name: "reviews", Json: []byte(text)})
 	}
 	plane := responding{fill: func(response any) {
 		switch r := response.(type) {
-		case *admin.HistoryResponse:
+		case *adminpb.HistoryResponse:
 			r.Objects = versions
-		case *admin.GetResponse:
+		case *adminpb.GetResponse:
 			r.Objects = versions
 		}
 	}}

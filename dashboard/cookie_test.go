@@ -6,7 +6,7 @@ import (
 	"strings"
 	"testing"
 
-	"isthmus.dev/isthmus/dashboard/door"
+	"isthmus.dev/isthmus/dashboard/auth"
 )
 
 func TestCookieIsSecureBehindHTTPS(t *testing.T) {
@@ -18,7 +18,7 @@ func TestCookieIsSecureBehindHTTPS(t *testing.T) {
 		{"through an http proxy", "http://mesh.example.com", "mesh.example.com", false},
 		{"directly, although there is an https proxy", "https://mesh.example.com", "127.0.0.1:8080", false},
 	} {
-		outside, err := door.ParseOutside(tt.external)
+		outside, err := auth.ParseOutside(tt.external)
 		if err != nil {
 			t.Fatal(err)
 		}

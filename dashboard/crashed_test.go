@@ -4,7 +4,7 @@ import (
 	"strings"
 	"testing"
 
-	"isthmus.dev/isthmus/api/admin"
+	"isthmus.dev/isthmus/api/adminpb"
 	"isthmus.dev/isthmus/dashboard/view"
 )
 
@@ -16,12 +16,12 @@ func TestServiceWithoutInstancesIsDownOnlyAfterACrash(t *testing.T) {
 		"Crashed HasEndpoints NoEndpoints":         view.Idle,
 		"Crashed Deleted Applied":                  view.Idle,
 	} {
-		events := []*admin.Event{{Object: "Service shop/other", Reason: "Crashed"}}
+		events := []*adminpb.Event{{Object: "Service shop/other", Reason: "Crashed"}}
 		for reason := range strings.FieldsSeq(reasons) {
-			events = append(events, &admin.Event{Object: "Service shop/web", Reason: reason})
+			events = append(events, &adminpb.Event{Object: "Service shop/web", Reason: reason})
 		}
-		service := &admin.Service{Namespace: "shop", Name: "web", Clusters: []*admin.ServiceCluster{{Name: "east"}}}
-		all := view.ServicesOf(&admin.ListServicesResponse{Services: []*admin.Service{service}}, nil)
+		service := &adminpb.Service{Namespace: "shop", Name: "web", Clusters: []*adminpb.ServiceCluster{{Name: "east"}}}
+		all := view.ServicesOf(&adminpb.ListServicesResponse{Services: []*adminpb.Service{service}}, nil)
 		markCrashed(all, events)
 		if got := all.Items[0]; got.Health != want || got.Places[0].Health != want {
 			t.Errorf("after %s: got %+v, want %s", reasons, got, want)

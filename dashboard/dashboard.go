@@ -2,10 +2,10 @@
 //
 // It is a client of the admin API, as the command line is (docs/design/telemetry.md#dashboard): what may be seen and done here may be seen and done there,
 // and each page names the command that says the same. The control plane opens no port for it. A person runs `isthmus dashboard`, which
-// serves the page on this machine to whoever has its address (package door).
+// serves the page on this machine to whoever has its address (cli/dashboard).
 //
-//	door/     who gets in locally; internal/signin does that for `isthmus dashboard serve`, which a team shares
-//	access.go who may read which page; internal/scope filters what the page reads
+//	auth/     who gets in, locally or with `isthmus dashboard serve`, which a team shares
+//	access.go who may read which page; scope/ filters what the page reads
 //	pages.go  the pages, and what each asks the control plane
 //	write.go  what can be changed, by those who may
 //	feed.go   asks once for all who look at the same, while anybody does
@@ -29,9 +29,7 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
-	"isthmus.dev/isthmus/dashboard/door"
-	"isthmus.dev/isthmus/dashboard/internal/memo"
-	"isthmus.dev/isthmus/dashboard/internal/signin"
+	"isthmus.dev/isthmus/dashboard/auth"
 	"isthmus.dev/isthmus/internal/exit"
 	"isthmus.dev/isthmus/internal/hint"
 	"isthmus.dev/isthmus/internal/httpserver"
@@ -56,29 +54,29 @@ type Config struct {
 	// Target is the CLI flags that select this control plane, for the commands that pages show. The pointer keeps Config comparable.
 	Target *[]string
 	// Outside is where a proxy in front of it is reached.
-	Outside door.Outside
+	Outside auth.Outside
 	// AllowTap lets those who look see single calls as they happen, if the control plane does, too.
 	AllowTap bool
 	Log      *slog.Logger // nil: none
 
-	Users *signin.Service // of a shared dashboard; nil: the login URL and Bearer admit
+	Users *auth.Service // of a shared dashboard; nil: the login URL and Bearer admit
 	// OpenQueryAPIs serves the Prometheus and Jaeger APIs without a login, as `isthmus observe serve` does.
 	OpenQueryAPIs bool
 }
 
 // Server serves the page and its data.
 type Server struct {
-	door     *door.Door
-	outside  door.Outside
+	door     *auth.Door
+	outside  auth.Outside
 	feeds    *feeds
 	streams  streams
 	allowTap bool
 	http     *http.Server
 	metrics  *http.Transport
 	log      *slog.Logger
-	users    *signin.Service          // nil unless the dashboard is shared
+	users    *auth.Service            // nil unless the dashboard is shared
 	admin    grpc.ClientConnInterface // never returns a stored response
-	stored   *memo.Conn               // nil unless the dashboard is shared
+	stored   *memoConn                // nil unless the dashboard is shared
 }
 
 // New makes a server; Serve comes next.
@@ -87,13 +85,13 @@ func New(c Config) *Server {
 		c.Log = slog.New(slog.DiscardHandler)
 	}
 	search, direct := &finder{}, c.Admin
-	var stored *memo.Conn
+	var stored *memoConn
 	if c.Users != nil {
-		stored = memo.New(direct)
+		stored = newMemo(direct)
 		c.Admin = stored
 	}
 	s := &Server{
-		door: door.New(c.Bearer, time.Now), outside: c.Outside, allowTap: c.AllowTap, metrics: metricsTransport(c), log: c.Log,
+		door: auth.NewDoor(c.Bearer, time.Now), outside: c.Outside, allowTap: c.AllowTap, metrics: metricsTransport(c), log: c.Log,
 		users: c.Users, admin: direct, stored: stored,
 		feeds: newFeeds(func(at time.Time) clients {
 			out := clientsOf(c.Admin, at)
@@ -116,7 +114,7 @@ func New(c Config) *Server {
 		maxHeader = http.DefaultMaxHeaderBytes // the URL of a PromQL query can be long
 	}
 	s.http = httpserver.New(httpserver.Config{
-		Handler: door.Guard(c.Outside, handler), Log: c.Log, MaxHeaderBytes: maxHeader, Tune: func(h *http.Server) { h.ConnContext = short },
+		Handler: auth.Guard(c.Outside, handler), Log: c.Log, MaxHeaderBytes: maxHeader, Tune: func(h *http.Server) { h.ConnContext = short },
 	})
 	return s
 }
@@ -125,7 +123,7 @@ func New(c Config) *Server {
 // part that browsers keep to themselves.
 func (s *Server) URL(address string) string {
 	place := "http://" + address
-	if s.outside != (door.Outside{}) {
+	if s.outside != (auth.Outside{}) {
 		place = s.outside.String()
 	}
 	return place + "/#token=" + s.door.Token()

@@ -16,11 +16,11 @@ import (
 	"google.golang.org/grpc/status"
 	"google.golang.org/grpc/test/bufconn"
 
-	"isthmus.dev/isthmus/api/admin"
+	"isthmus.dev/isthmus/api/adminpb"
 	"isthmus.dev/isthmus/api/rpc/adminrpc"
-	"isthmus.dev/isthmus/api/tap"
-	"isthmus.dev/isthmus/dashboard/internal/scope"
-	"isthmus.dev/isthmus/internal/hint/wire"
+	"isthmus.dev/isthmus/api/rpc/rpcerror"
+	"isthmus.dev/isthmus/api/tappb"
+	"isthmus.dev/isthmus/dashboard/scope"
 )
 
 const bearer = "a token for programs"
@@ -31,22 +31,22 @@ type plane struct {
 	asked   atomic.Int64
 	healthy atomic.Uint32
 	away    atomic.Bool
-	tapped  atomic.Pointer[tap.Filter]
+	tapped  atomic.Pointer[tappb.Filter]
 	left    atomic.Int64
 	name    string
 	config  adminrpc.ConfigServer // nil: it has none
 }
 
-func (p *plane) ListServices(context.Context, *admin.ListServicesRequest) (*admin.ListServicesResponse, error) {
+func (p *plane) ListServices(context.Context, *adminpb.ListServicesRequest) (*adminpb.ListServicesResponse, error) {
 	p.asked.Add(1)
 	if p.away.Load() {
 		return nil, status.Error(codes.Unavailable, "it is starting")
 	}
-	return &admin.ListServicesResponse{Services: []*admin.Service{{Namespace: "shop", Name: p.name, Clusters: []*admin.ServiceCluster{{Name: "east", Healthy: p.healthy.Load(), Total: 9}}}}}, nil
+	return &adminpb.ListServicesResponse{Services: []*adminpb.Service{{Namespace: "shop", Name: p.name, Clusters: []*adminpb.ServiceCluster{{Name: "east", Healthy: p.healthy.Load(), Total: 9}}}}}, nil
 }
 
-func (*plane) Stat(context.Context, *admin.StatRequest) (*admin.StatResponse, error) {
-	return &admin.StatResponse{}, nil
+func (*plane) Stat(context.Context, *adminpb.StatRequest) (*adminpb.StatResponse, error) {
+	return &adminpb.StatResponse{}, nil
 }
 
 // serve gives the address of a dashboard that shows p.
@@ -63,7 +63,7 @@ func serveWith(t *testing.T, p *plane, c Config) (*Server, string) {
 		adminrpc.RegisterConfigServer(g, p.config)
 	}
 	go func() { _ = g.Serve(inside) }() // ends with Stop
-	conn, err := grpc.NewClient("passthrough:admin", append(wire.ClientOptions(), grpc.WithTransportCredentials(insecure.NewCredentials()),
+	conn, err := grpc.NewClient("passthrough:admin", append(rpcerror.ClientOptions(), grpc.WithTransportCredentials(insecure.NewCredentials()),
 		grpc.WithContextDialer(func(ctx context.Context, _ string) (net.Conn, error) { return inside.DialContext(ctx) }))...)
 	if err != nil {
 		t.Fatal(err)

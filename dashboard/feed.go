@@ -17,10 +17,10 @@ import (
 
 	"google.golang.org/grpc/status"
 
+	"isthmus.dev/isthmus/api/rpc/rpcerror"
 	"isthmus.dev/isthmus/internal/bell"
-	"isthmus.dev/isthmus/internal/foreign"
 	"isthmus.dev/isthmus/internal/hint"
-	"isthmus.dev/isthmus/internal/hint/wire"
+	"isthmus.dev/isthmus/internal/untrusted"
 )
 
 const (
@@ -77,7 +77,7 @@ func newFeeds(c func(at time.Time) clients) *feeds {
 
 // read gives the present data of a page.
 func (f *feeds) read(ctx context.Context, a ask) (_ []byte, err error) {
-	defer foreign.Guard(f.log, "page "+a.page, "", &err) // net/http does not recover the goroutine of a followed page
+	defer untrusted.Guard(f.log, "page "+a.page, "", &err) // net/http does not recover the goroutine of a followed page
 	ctx, cancel := context.WithTimeout(ctx, readLate)
 	defer cancel()
 	c := f.clients(a.asked()).within(a.scope)
@@ -248,7 +248,7 @@ func (f *feeds) rest(now time.Time) time.Duration {
 func newEvent(a ask, text []byte, err error) event {
 	if err != nil {
 		text, _ = json.Marshal(map[string]string{ // strings can always be written
-			"code": strings.ToLower(status.Code(err).String()), "message": status.Convert(wire.Status(err)).Message(), "hint": hint.Of(err),
+			"code": strings.ToLower(status.Code(err).String()), "message": status.Convert(rpcerror.Status(err)).Message(), "hint": hint.Of(err),
 		})
 	}
 	sum := sha256.Sum256(fmt.Appendf(nil, "%#v %t %s", a, err != nil, text))

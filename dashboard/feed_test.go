@@ -10,7 +10,7 @@ import (
 
 	"google.golang.org/grpc"
 
-	"isthmus.dev/isthmus/dashboard/internal/scope"
+	"isthmus.dev/isthmus/dashboard/scope"
 )
 
 // working is a connection to a control plane that works for some time on each answer, and has nothing to tell.

@@ -12,7 +12,7 @@ import (
 
 	"isthmus.dev/isthmus/mesh"
 	"isthmus.dev/isthmus/mesh/traffic"
-	"isthmus.dev/isthmus/test/meshtest"
+	"isthmus.dev/isthmus/test/kit/meshtest"
 )
 
 // questions are what the pages that are about something are asked for; the others are asked by their names.

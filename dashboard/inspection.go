@@ -8,32 +8,32 @@ import (
 	"google.golang.org/protobuf/encoding/protojson"
 	"google.golang.org/protobuf/proto"
 
-	"isthmus.dev/isthmus/internal/rpc/inspectadmin"
+	"isthmus.dev/isthmus/api/rpc/adminrpc"
 	"isthmus.dev/isthmus/mesh"
 )
 
 // readAccess reads who may call a service and who does. The control plane writes the suggested policy, so it gets the scope.
 func readAccess(ctx context.Context, c clients, a ask) (any, error) {
-	return inspected(inspectadmin.NewInspectionClient(c.conn).ServiceAccess(ctx, &inspectadmin.ServiceAccessRequest{
+	return inspected(adminrpc.NewInspectionClient(c.conn).ServiceAccess(ctx, &adminrpc.ServiceAccessRequest{
 		Namespace: a.namespace, Name: a.name, Idle: true, Scoped: !c.scope.IsAll(), Visible: c.scope.Namespaces(),
 	}))
 }
 
 func readWorkloads(ctx context.Context, c clients, _ ask) (any, error) {
-	return inspected(inspectadmin.NewInspectionClient(c.conn).ListWorkloads(ctx, &inspectadmin.ListWorkloadsRequest{}))
+	return inspected(adminrpc.NewInspectionClient(c.conn).ListWorkloads(ctx, &adminrpc.ListWorkloadsRequest{}))
 }
 
 func readGateways(ctx context.Context, c clients, _ ask) (any, error) {
-	return inspected(inspectadmin.NewInspectionClient(c.conn).ListGatewayObjects(ctx, &inspectadmin.ListGatewayObjectsRequest{}))
+	return inspected(adminrpc.NewInspectionClient(c.conn).ListGatewayObjects(ctx, &adminrpc.ListGatewayObjectsRequest{}))
 }
 
 // readObject reads workload/NAMESPACE/NAME or object/NAMESPACE/KIND:NAME.
 func readObject(ctx context.Context, c clients, a ask) (any, error) {
-	request := &inspectadmin.DescribeRequest{Kind: mesh.KindWorkload, Namespace: a.namespace, Name: a.name}
+	request := &adminrpc.DescribeRequest{Kind: mesh.KindWorkload, Namespace: a.namespace, Name: a.name}
 	if a.page == "object" {
 		request.Kind, request.Name, _ = strings.Cut(a.name, ":")
 	}
-	return inspected(inspectadmin.NewInspectionClient(c.conn).Describe(ctx, request))
+	return inspected(adminrpc.NewInspectionClient(c.conn).Describe(ctx, request))
 }
 
 // inspected converts a response to the data of a page, which has every field.

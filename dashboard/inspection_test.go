@@ -12,32 +12,32 @@ import (
 	"google.golang.org/grpc/status"
 	"google.golang.org/protobuf/proto"
 
-	"isthmus.dev/isthmus/dashboard/internal/scope"
-	"isthmus.dev/isthmus/internal/rpc/inspectadmin"
+	"isthmus.dev/isthmus/api/rpc/adminrpc"
+	"isthmus.dev/isthmus/dashboard/scope"
 )
 
 // inspectionConn responds with objects of the namespaces shop and bank.
 type inspectionConn struct{ grpc.ClientConnInterface }
 
 func (inspectionConn) Invoke(_ context.Context, _ string, request, response any, _ ...grpc.CallOption) error {
-	shop, bank := &inspectadmin.ObjectLink{Namespace: "shop", Name: "own"}, &inspectadmin.ObjectLink{Namespace: "bank", Name: "other"}
-	both := []*inspectadmin.ObjectLink{shop, bank}
+	shop, bank := &adminrpc.ObjectLink{Namespace: "shop", Name: "own"}, &adminrpc.ObjectLink{Namespace: "bank", Name: "other"}
+	both := []*adminrpc.ObjectLink{shop, bank}
 	var out proto.Message
 	switch r := request.(type) {
-	case *inspectadmin.ServiceAccessRequest:
-		access := &inspectadmin.ServiceAccessResponse{Policies: both}
+	case *adminrpc.ServiceAccessRequest:
+		access := &adminrpc.ServiceAccessResponse{Policies: both}
 		if !r.GetScoped() {
 			access.PolicyYaml = "principals: [east.fed.test/ns/bank/sa/batch]"
 		}
 		out = access
-	case *inspectadmin.ListWorkloadsRequest:
-		out = &inspectadmin.ListWorkloadsResponse{Items: []*inspectadmin.WorkloadSummary{{Namespace: "shop", Name: "own"}, {Namespace: "bank"}}}
-	case *inspectadmin.ListGatewayObjectsRequest:
-		out = &inspectadmin.ListGatewayObjectsResponse{Items: []*inspectadmin.GatewaySummary{
-			{Object: shop, Routes: both}, {Object: bank, Servers: []*inspectadmin.GatewayServer{{Hosts: []string{"bank.test"}}}},
+	case *adminrpc.ListWorkloadsRequest:
+		out = &adminrpc.ListWorkloadsResponse{Items: []*adminrpc.WorkloadSummary{{Namespace: "shop", Name: "own"}, {Namespace: "bank"}}}
+	case *adminrpc.ListGatewayObjectsRequest:
+		out = &adminrpc.ListGatewayObjectsResponse{Items: []*adminrpc.GatewaySummary{
+			{Object: shop, Routes: both}, {Object: bank, Servers: []*adminrpc.GatewayServer{{Hosts: []string{"bank.test"}}}},
 		}}
 	default:
-		out = &inspectadmin.DescribeResponse{Object: shop, Policies: both}
+		out = &adminrpc.DescribeResponse{Object: shop, Policies: both}
 	}
 	proto.Merge(response.(proto.Message), out)
 	return nil

@@ -9,7 +9,7 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
-	"isthmus.dev/isthmus/api/admin"
+	"isthmus.dev/isthmus/api/adminpb"
 	"isthmus.dev/isthmus/api/rpc/adminrpc"
 	"isthmus.dev/isthmus/dashboard/view"
 	"isthmus.dev/isthmus/mesh"
@@ -18,15 +18,15 @@ import (
 // readMap reads all clusters; region says of which region they are told apart where there are many.
 func readMap(ctx context.Context, c clients, a ask) (any, error) {
 	q := a.said()
-	members, err := c.federation.ListClusters(ctx, &admin.ListClustersRequest{})
+	members, err := c.federation.ListClusters(ctx, &adminpb.ListClustersRequest{})
 	if err != nil {
 		return nil, err
 	}
-	calls, err := c.mesh.Stat(ctx, &admin.StatRequest{Kind: "cluster"})
+	calls, err := c.mesh.Stat(ctx, &adminpb.StatRequest{Kind: "cluster"})
 	if err != nil {
 		return nil, err
 	}
-	edges, err := adminrpc.Whole(c.mesh.Edges(ctx, &admin.EdgesRequest{ByPair: true}))
+	edges, err := adminrpc.Whole(c.mesh.Edges(ctx, &adminpb.EdgesRequest{ByPair: true}))
 	if err != nil {
 		return nil, err
 	}
@@ -43,21 +43,21 @@ func readMap(ctx context.Context, c clients, a ask) (any, error) {
 }
 
 // readMissed reads for which connections this cluster's gateways found no server, if anything got lost.
-func readMissed(ctx context.Context, c clients, edges *admin.EdgesResponse) (*admin.StatResponse, error) {
+func readMissed(ctx context.Context, c clients, edges *adminpb.EdgesResponse) (*adminpb.StatResponse, error) {
 	for _, e := range edges.GetEdges() {
 		if e.GetLost() > 0 {
-			return c.mesh.Stat(ctx, &admin.StatRequest{Kind: "gateway"})
+			return c.mesh.Stat(ctx, &adminpb.StatRequest{Kind: "gateway"})
 		}
 	}
 	return nil, nil
 }
 
 func readMatrix(ctx context.Context, c clients, _ ask) (any, error) {
-	members, err := c.federation.ListClusters(ctx, &admin.ListClustersRequest{})
+	members, err := c.federation.ListClusters(ctx, &adminpb.ListClustersRequest{})
 	if err != nil {
 		return nil, err
 	}
-	edges, err := adminrpc.Whole(c.mesh.Edges(ctx, &admin.EdgesRequest{ByPair: true}))
+	edges, err := adminrpc.Whole(c.mesh.Edges(ctx, &adminpb.EdgesRequest{ByPair: true}))
 	return view.MatrixOf(members, edges), err
 }
 
@@ -75,7 +75,7 @@ func readGraph(ctx context.Context, c clients, a ask) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	of := &admin.ListServicesRequest{Namespace: request.GetNamespace(), Name: request.GetName(), In: request.GetIn()}
+	of := &adminpb.ListServicesRequest{Namespace: request.GetNamespace(), Name: request.GetName(), In: request.GetIn()}
 	known, err := readServices(ctx, c, a, of)
 	if err != nil {
 		return nil, err
@@ -91,8 +91,8 @@ func readGraph(ctx context.Context, c clients, a ask) (any, error) {
 	return view.GraphOf(edges, known, of.GetIn(), missed), err
 }
 
-func graphRequest(q url.Values) (*admin.EdgesRequest, error) {
-	r := &admin.EdgesRequest{ByService: true, In: q.Get("cluster"), Namespace: q.Get("namespace"), Hops: usualHops, Busiest: busiestEdges}
+func graphRequest(q url.Values) (*adminpb.EdgesRequest, error) {
+	r := &adminpb.EdgesRequest{ByService: true, In: q.Get("cluster"), Namespace: q.Get("namespace"), Hops: usualHops, Busiest: busiestEdges}
 	for _, key := range []string{"cluster", "namespace"} {
 		if name := q.Get(key); name != "" && !mesh.IsLabel(name) {
 			return nil, status.Errorf(codes.InvalidArgument, "invalid %s %.80q: must be a DNS label", key, name)
@@ -116,7 +116,7 @@ func graphRequest(q url.Values) (*admin.EdgesRequest, error) {
 
 // readUnserved adds the services outside the selection for which requests found no endpoint, so that the graph can draw
 // them in their cluster.
-func readUnserved(ctx context.Context, c clients, edges *admin.EdgesResponse, known *view.Services) error {
+func readUnserved(ctx context.Context, c clients, edges *adminpb.EdgesResponse, known *view.Services) error {
 	listed := map[[2]string]bool{}
 	for _, s := range known.Items {
 		listed[[2]string{s.Namespace, s.Name}] = true
@@ -129,7 +129,7 @@ func readUnserved(ctx context.Context, c clients, edges *admin.EdgesResponse, kn
 		}
 		listed[name] = true
 		left--
-		list, err := c.mesh.ListServices(ctx, &admin.ListServicesRequest{Namespace: name[0], Name: name[1]})
+		list, err := c.mesh.ListServices(ctx, &adminpb.ListServicesRequest{Namespace: name[0], Name: name[1]})
 		if err != nil {
 			return err
 		}

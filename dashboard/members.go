@@ -8,7 +8,7 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
-	"isthmus.dev/isthmus/api/admin"
+	"isthmus.dev/isthmus/api/adminpb"
 	"isthmus.dev/isthmus/dashboard/view"
 )
 
@@ -34,7 +34,7 @@ type member struct {
 }
 
 func readMembers(ctx context.Context, c clients, _ ask) (any, error) {
-	list, err := c.federation.ListClusters(ctx, &admin.ListClustersRequest{})
+	list, err := c.federation.ListClusters(ctx, &adminpb.ListClustersRequest{})
 	if status.Code(err) == codes.FailedPrecondition { // the cluster has not joined a federation
 		return members{Clusters: []member{}, Target: c.target}, nil
 	} else if err != nil {
@@ -51,7 +51,7 @@ func readMembers(ctx context.Context, c clients, _ ask) (any, error) {
 	}
 	slices.SortFunc(out.Clusters, func(a, b member) int { return strings.Compare(a.Name, b.Name) })
 	// A failure here must not suppress the banner of a lost cluster. The Trust page shows the error.
-	if trust, err := c.trust.TrustStatus(ctx, &admin.TrustStatusRequest{}); err == nil && trust.GetPhase() != "idle" {
+	if trust, err := c.trust.TrustStatus(ctx, &adminpb.TrustStatusRequest{}); err == nil && trust.GetPhase() != "idle" {
 		out.Rotation = trust.GetPhase()
 	}
 	return out, nil

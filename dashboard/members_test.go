@@ -9,9 +9,9 @@ import (
 	"google.golang.org/grpc"
 	"google.golang.org/protobuf/proto"
 
-	"isthmus.dev/isthmus/api/admin"
+	"isthmus.dev/isthmus/api/adminpb"
 	"isthmus.dev/isthmus/api/rpc/adminrpc"
-	"isthmus.dev/isthmus/dashboard/internal/scope"
+	"isthmus.dev/isthmus/dashboard/scope"
 )
 
 // cannedAdmin responds to each unary RPC with a fixed message.
@@ -27,10 +27,10 @@ func (c cannedAdmin) Invoke(_ context.Context, method string, _, reply any, _ ..
 
 func TestRestrictedViewerGetsBanners(t *testing.T) {
 	conn := cannedAdmin{responses: map[string]proto.Message{
-		adminrpc.Federation_ListClusters_FullMethodName: &admin.ListClustersResponse{Clusters: []*admin.Cluster{
+		adminrpc.Federation_ListClusters_FullMethodName: &adminpb.ListClustersResponse{Clusters: []*adminpb.Cluster{
 			{Name: "west", State: "dead"}, {Name: "east", State: "ready", Drained: true},
 		}},
-		adminrpc.Trust_TrustStatus_FullMethodName: &admin.TrustStatusResponse{Phase: "soak"},
+		adminrpc.Trust_TrustStatus_FullMethodName: &adminpb.TrustStatusResponse{Phase: "soak"},
 	}}
 	a, err := findFor(scope.Scope{}, "members")
 	if err != nil {

@@ -17,11 +17,10 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
-	"isthmus.dev/isthmus/api/admin"
+	"isthmus.dev/isthmus/api/adminpb"
 	"isthmus.dev/isthmus/api/rpc/adminrpc"
-	"isthmus.dev/isthmus/dashboard/internal/scope"
+	"isthmus.dev/isthmus/dashboard/scope"
 	"isthmus.dev/isthmus/dashboard/view"
-	"isthmus.dev/isthmus/internal/asof"
 	"isthmus.dev/isthmus/mesh"
 )
 
@@ -40,7 +39,7 @@ type clients struct {
 
 // clientsOf ask about a time; zero: now.
 func clientsOf(conn grpc.ClientConnInterface, at time.Time) clients {
-	conn = asof.Conn(conn, at)
+	conn = adminrpc.AsOf(conn, at)
 	return clients{adminrpc.NewFederationClient(conn), adminrpc.NewMeshClient(conn), adminrpc.NewConfigClient(conn), adminrpc.NewTrustClient(conn), &finder{}, false, conn, scope.All(), nil}
 }
 
@@ -100,7 +99,7 @@ func (a ask) asked() time.Time {
 var pages = map[string]func(context.Context, clients, ask) (any, error){
 	"status": readStatus,
 	"services": func(ctx context.Context, c clients, a ask) (any, error) {
-		all, err := readServices(ctx, c, a, &admin.ListServicesRequest{})
+		all, err := readServices(ctx, c, a, &adminpb.ListServicesRequest{})
 		return all.Listed(), err
 	},
 	"problems": readProblems,
@@ -198,7 +197,7 @@ type standing struct {
 }
 
 func readStatus(ctx context.Context, c clients, _ ask) (any, error) {
-	s, err := c.federation.Status(ctx, &admin.StatusRequest{})
+	s, err := c.federation.Status(ctx, &adminpb.StatusRequest{})
 	if err != nil {
 		return nil, err
 	}
@@ -207,35 +206,35 @@ func readStatus(ctx context.Context, c clients, _ ask) (any, error) {
 		s.GetCluster(), s.GetFederation(), s.GetRole(), s.GetRegion(), s.GetReady(), s.GetVersion(), nil, c.writes,
 		o.GetClusters(), float64(o.GetPeriodMs()) / 1000, math.Round(o.GetBytesPerSecond()),
 	}
-	past, err := c.mesh.Past(ctx, &admin.PastRequest{})
+	past, err := c.mesh.Past(ctx, &adminpb.PastRequest{})
 	if status.Code(err) == codes.Unimplemented {
 		return out, nil // it keeps no history
 	} else if err != nil {
 		return nil, err
 	}
-	events, err := eventsOf(ctx, c, &admin.EventsRequest{Type: "Warning"})
+	events, err := eventsOf(ctx, c, &adminpb.EventsRequest{Type: "Warning"})
 	out.Past = view.PastOf(past, events)
 	return out, err
 }
 
 // readServices asks for those that are wanted.
-func readServices(ctx context.Context, c clients, a ask, of *admin.ListServicesRequest) (view.Services, error) {
+func readServices(ctx context.Context, c clients, a ask, of *adminpb.ListServicesRequest) (view.Services, error) {
 	list, err := c.mesh.ListServices(ctx, of)
 	if err != nil {
 		return view.Services{}, err
 	}
-	calls, err := c.mesh.Stat(ctx, &admin.StatRequest{Kind: "service", Namespace: of.GetNamespace(), Name: of.GetName(), In: of.GetIn()})
+	calls, err := c.mesh.Stat(ctx, &adminpb.StatRequest{Kind: "service", Namespace: of.GetNamespace(), Name: of.GetName(), In: of.GetIn()})
 	all := view.ServicesOf(list, calls)
 	if err != nil || !slices.ContainsFunc(all.Items, func(s view.Service) bool { return s.Health == view.Idle }) {
 		return all, err
 	}
-	events, err := eventsUntil(ctx, c, a, &admin.EventsRequest{Namespace: of.GetNamespace(), Name: of.GetName()})
+	events, err := eventsUntil(ctx, c, a, &adminpb.EventsRequest{Namespace: of.GetNamespace(), Name: of.GetName()})
 	markCrashed(all, events)
 	return all, err
 }
 
 // markCrashed turns idle into down where a service has no instances because the last one crashed.
-func markCrashed(all view.Services, events []*admin.Event) {
+func markCrashed(all view.Services, events []*adminpb.Event) {
 	crashed := map[string]bool{}
 	for _, e := range events { // the oldest first
 		if reason := e.GetReason(); reason == "Crashed" || reason == "HasEndpoints" || reason == "Deleted" {
@@ -253,21 +252,21 @@ func markCrashed(all view.Services, events []*admin.Event) {
 }
 
 // eventsUntil omits the events after the time that a page shows.
-func eventsUntil(ctx context.Context, c clients, a ask, request *admin.EventsRequest) ([]*admin.Event, error) {
+func eventsUntil(ctx context.Context, c clients, a ask, request *adminpb.EventsRequest) ([]*adminpb.Event, error) {
 	events, err := eventsOf(ctx, c, request)
-	return slices.DeleteFunc(events, func(e *admin.Event) bool { return a.at != 0 && e.GetLastUnixMs() > a.at }), err
+	return slices.DeleteFunc(events, func(e *adminpb.Event) bool { return a.at != 0 && e.GetLastUnixMs() > a.at }), err
 }
 
 func readService(ctx context.Context, c clients, a ask) (any, error) {
-	all, err := readServices(ctx, c, a, &admin.ListServicesRequest{Namespace: a.namespace, Name: a.name})
+	all, err := readServices(ctx, c, a, &adminpb.ListServicesRequest{Namespace: a.namespace, Name: a.name})
 	if err != nil {
 		return nil, err
 	}
-	edges, err := adminrpc.Whole(c.mesh.Edges(ctx, &admin.EdgesRequest{Namespace: a.namespace, Name: a.name}))
+	edges, err := adminrpc.Whole(c.mesh.Edges(ctx, &adminpb.EdgesRequest{Namespace: a.namespace, Name: a.name}))
 	if err != nil {
 		return nil, err
 	}
-	events, err := eventsUntil(ctx, c, a, &admin.EventsRequest{Namespace: a.namespace, Name: a.name})
+	events, err := eventsUntil(ctx, c, a, &adminpb.EventsRequest{Namespace: a.namespace, Name: a.name})
 	if err != nil {
 		return nil, err
 	}
@@ -275,27 +274,27 @@ func readService(ctx context.Context, c clients, a ask) (any, error) {
 	if detail == nil {
 		return nil, status.Errorf(codes.NotFound, "service %s/%s not found", a.namespace, a.name)
 	}
-	why, err := c.mesh.Stat(ctx, &admin.StatRequest{Kind: "service", Namespace: a.namespace, Name: a.name, Why: true})
+	why, err := c.mesh.Stat(ctx, &adminpb.StatRequest{Kind: "service", Namespace: a.namespace, Name: a.name, Why: true})
 	detail.SetDiagnosis(why.GetDiagnosis())
 	return detail, err
 }
 
 func readFindings(ctx context.Context, c clients, _ ask) (any, error) {
-	found, err := c.config.Analyze(ctx, &admin.AnalyzeRequest{})
+	found, err := c.config.Analyze(ctx, &adminpb.AnalyzeRequest{})
 	if err != nil {
 		return nil, err
 	}
-	checks, err := c.mesh.Check(ctx, &admin.CheckRequest{})
+	checks, err := c.mesh.Check(ctx, &adminpb.CheckRequest{})
 	return view.FindingsOf(found, checks), err
 }
 
 func readProxies(ctx context.Context, c clients, _ ask) (any, error) {
-	r, err := c.mesh.ProxyStatus(ctx, &admin.ProxyStatusRequest{})
+	r, err := c.mesh.ProxyStatus(ctx, &adminpb.ProxyStatusRequest{})
 	return view.ProxiesOf(r), err
 }
 
 func readTrust(ctx context.Context, c clients, a ask) (any, error) {
-	r, err := c.trust.TrustStatus(ctx, &admin.TrustStatusRequest{})
+	r, err := c.trust.TrustStatus(ctx, &adminpb.TrustStatusRequest{})
 	out := view.TrustOf(r, fmt.Sprintf("%d.%d", r.GetTerm(), r.GetSeq()))
 	if a.at != 0 {
 		out.Ageless()
@@ -310,46 +309,46 @@ func readExplanation(ctx context.Context, c clients, a ask) (any, error) {
 	if err != nil {
 		return nil, status.Errorf(codes.InvalidArgument, "invalid port %q", q.Get("port"))
 	}
-	r := &admin.ExplainRequest{From: q.Get("from"), Namespace: q.Get("namespace"), Host: q.Get("host"), Port: uint32(port), Path: cmp.Or(q.Get("path"), "/"), Method: q.Get("method")}
+	r := &adminpb.ExplainRequest{From: q.Get("from"), Namespace: q.Get("namespace"), Host: q.Get("host"), Port: uint32(port), Path: cmp.Or(q.Get("path"), "/"), Method: q.Get("method")}
 	r.Changes = changesOf(q)
 	answer, err := c.mesh.Explain(ctx, r)
 	return view.ExplanationOf(answer), err
 }
 
 // changesOf reads what would be otherwise. A file that is named there is none of this machine's: it is empty.
-func changesOf(q url.Values) (out []*admin.ExplainChange) {
+func changesOf(q url.Values) (out []*adminpb.ExplainChange) {
 	for _, text := range q["if"] {
-		out = append(out, &admin.ExplainChange{Text: text})
+		out = append(out, &adminpb.ExplainChange{Text: text})
 	}
 	return out
 }
 
 func readForecast(ctx context.Context, c clients, a ask) (any, error) {
 	q := a.said()
-	r, err := c.mesh.Forecast(ctx, &admin.ForecastRequest{Changes: changesOf(q), Namespace: "default"})
+	r, err := c.mesh.Forecast(ctx, &adminpb.ForecastRequest{Changes: changesOf(q), Namespace: "default"})
 	return view.ForecastOf(r), err
 }
 
 // readLosses finds what could be lost.
 func readLosses(ctx context.Context, c clients, _ ask) (any, error) {
-	members, err := c.federation.ListClusters(ctx, &admin.ListClustersRequest{})
+	members, err := c.federation.ListClusters(ctx, &adminpb.ListClustersRequest{})
 	if err != nil {
 		return nil, err
 	}
-	services, err := c.mesh.ListServices(ctx, &admin.ListServicesRequest{})
+	services, err := c.mesh.ListServices(ctx, &adminpb.ListServicesRequest{})
 	return view.LossesOf(members, services), err
 }
 
 func readEvents(ctx context.Context, c clients, a ask) (any, error) {
-	all, err := eventsOf(ctx, c, &admin.EventsRequest{})
+	all, err := eventsOf(ctx, c, &adminpb.EventsRequest{})
 	if a.at != 0 {
-		all = slices.DeleteFunc(all, func(e *admin.Event) bool { return e.GetFirstUnixMs() > a.then().UnixMilli() })
+		all = slices.DeleteFunc(all, func(e *adminpb.Event) bool { return e.GetFirstUnixMs() > a.then().UnixMilli() })
 	}
 	return view.EventsOf(all), err
 }
 
 // eventsOf are those that the control plane remembers, the oldest first.
-func eventsOf(ctx context.Context, c clients, request *admin.EventsRequest) (all []*admin.Event, err error) {
+func eventsOf(ctx context.Context, c clients, request *adminpb.EventsRequest) (all []*adminpb.Event, err error) {
 	stream, err := c.mesh.Events(ctx, request)
 	if err != nil {
 		return nil, err
@@ -369,12 +368,12 @@ func eventsOf(ctx context.Context, c clients, request *admin.EventsRequest) (all
 const mostTraces = 200
 
 func readTraces(ctx context.Context, c clients, _ ask) (any, error) {
-	r, err := c.mesh.ListTraces(ctx, &admin.ListTracesRequest{Limit: mostTraces})
+	r, err := c.mesh.ListTraces(ctx, &adminpb.ListTracesRequest{Limit: mostTraces})
 	return view.TracesOf(r), err
 }
 
 func readTrace(ctx context.Context, c clients, a ask) (any, error) {
-	r, err := c.mesh.GetTrace(ctx, &admin.GetTraceRequest{Id: a.namespace})
+	r, err := c.mesh.GetTrace(ctx, &adminpb.GetTraceRequest{Id: a.namespace})
 	if err != nil {
 		return nil, err
 	}
@@ -388,15 +387,15 @@ func readTrace(ctx context.Context, c clients, a ask) (any, error) {
 // readChanges compares two moments: from, and the one that the page is about.
 func readChanges(ctx context.Context, c clients, a ask) (any, error) {
 	q := a.said()
-	request := &admin.CompareRequest{}
+	request := &adminpb.CompareRequest{}
 	if a.at != 0 {
 		request.ToUnixMs = a.then().UnixMilli()
 	}
-	from, err := asof.Parse(cmp.Or(q.Get("from"), "10m"), cmp.Or(a.then(), time.Now()))
+	from, err := adminrpc.ParseAsOf(cmp.Or(q.Get("from"), "10m"), cmp.Or(a.then(), time.Now()))
 	if err != nil {
 		return nil, status.Error(codes.InvalidArgument, err.Error())
 	}
-	past, err := c.mesh.Past(ctx, &admin.PastRequest{})
+	past, err := c.mesh.Past(ctx, &adminpb.PastRequest{})
 	if err != nil {
 		return nil, err
 	}

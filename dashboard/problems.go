@@ -3,17 +3,17 @@ package dashboard
 import (
 	"context"
 
-	"isthmus.dev/isthmus/api/admin"
+	"isthmus.dev/isthmus/api/adminjson"
+	"isthmus.dev/isthmus/api/adminpb"
 	"isthmus.dev/isthmus/dashboard/view"
-	"isthmus.dev/isthmus/internal/problem"
 )
 
 func readProblems(ctx context.Context, c clients, _ ask) (any, error) {
-	r, err := c.mesh.Check(ctx, &admin.CheckRequest{Problems: true, Recent: true})
-	return problem.ReportOf(r.GetProblems()), err
+	r, err := c.mesh.Check(ctx, &adminpb.CheckRequest{Problems: true, Recent: true})
+	return adminjson.ProblemReportOf(r.GetProblems()), err
 }
 
 func readIngress(ctx context.Context, c clients, _ ask) (any, error) {
-	r, err := c.mesh.Stat(ctx, &admin.StatRequest{Kind: "ingress"})
+	r, err := c.mesh.Stat(ctx, &adminpb.StatRequest{Kind: "ingress"})
 	return view.IngressOf(r), err
 }

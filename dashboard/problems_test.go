@@ -3,7 +3,7 @@ package dashboard
 import (
 	"testing"
 
-	"isthmus.dev/isthmus/dashboard/internal/scope"
+	"isthmus.dev/isthmus/dashboard/scope"
 )
 
 func TestFederationChartKeepsTheViewersScope(t *testing.T) {

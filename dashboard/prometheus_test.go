@@ -13,9 +13,8 @@ import (
 
 	"google.golang.org/grpc"
 
-	"isthmus.dev/isthmus/api/admin"
-
-	"isthmus.dev/isthmus/dashboard/internal/pagesecret"
+	"isthmus.dev/isthmus/api/adminpb"
+	"isthmus.dev/isthmus/dashboard/auth"
 )
 
 // statusOnly is an admin API that reports a metrics socket.
@@ -25,7 +24,7 @@ type statusOnly struct {
 }
 
 func (s statusOnly) Invoke(_ context.Context, _ string, _, reply any, _ ...grpc.CallOption) error {
-	reply.(*admin.StatusResponse).MetricsSocket = s.socket
+	reply.(*adminpb.StatusResponse).MetricsSocket = s.socket
 	return nil
 }
 
@@ -36,7 +35,7 @@ func TestPrometheusAPI(t *testing.T) {
 		t.Fatal(err)
 	}
 	metrics := &http.Server{Handler: http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		secrets := r.Header.Get("Authorization") + r.Header.Get("Cookie") + r.Header.Get(pagesecret.Header) + r.Header.Get("Isthmus-Page-Secret")
+		secrets := r.Header.Get("Authorization") + r.Header.Get("Cookie") + r.Header.Get(auth.PageSecretHeader) + r.Header.Get("Isthmus-Page-Secret")
 		fmt.Fprintf(w, "%s %s query=%s secrets=%q", r.Method, r.URL.Path, r.FormValue("query"), secrets)
 	})}
 	go metrics.Serve(l)
@@ -59,7 +58,7 @@ func TestPrometheusAPI(t *testing.T) {
 		r.Header.Set("Content-Type", "application/x-www-form-urlencoded")
 		r.Header.Set("Authorization", "Bearer "+tt.token)
 		r.Header.Set("Cookie", "a=b")
-		r.Header.Set(pagesecret.Header, "c")
+		r.Header.Set(auth.PageSecretHeader, "c")
 		r.Header.Set("Isthmus-Page-Secret", "d")
 		w := httptest.NewRecorder()
 		s.http.Handler.ServeHTTP(w, r)

@@ -13,10 +13,8 @@ import (
 	"testing"
 	"time"
 
-	"isthmus.dev/isthmus/dashboard/door"
-	"isthmus.dev/isthmus/internal/testport"
-
-	"isthmus.dev/isthmus/dashboard/internal/pagesecret"
+	"isthmus.dev/isthmus/dashboard/auth"
+	"isthmus.dev/isthmus/test/kit/testport"
 )
 
 const front = "mesh.example.com"
@@ -101,7 +99,7 @@ func keep(t *testing.T, name, text string) string {
 func behind(t *testing.T, proxy func(from, to int) *exec.Cmd) {
 	t.Helper()
 	p := &plane{name: "reviews"}
-	outside, err := door.ParseOutside("https://" + front)
+	outside, err := auth.ParseOutside("https://" + front)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -156,7 +154,7 @@ func behind(t *testing.T, proxy func(from, to int) *exec.Cmd) {
 	if err := json.NewDecoder(answer.Body).Decode(&said); err != nil {
 		t.Fatal(err)
 	}
-	stream, err := ask(http.MethodGet, api+"stream?page=services", front, "", map[string]string{"Cookie": answer.Cookies()[0].String(), pagesecret.Header: said.Secret})
+	stream, err := ask(http.MethodGet, api+"stream?page=services", front, "", map[string]string{"Cookie": answer.Cookies()[0].String(), auth.PageSecretHeader: said.Secret})
 	if err != nil {
 		t.Fatal(err)
 	}

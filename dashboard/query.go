@@ -11,7 +11,7 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
-	"isthmus.dev/isthmus/api/admin"
+	"isthmus.dev/isthmus/api/adminpb"
 	"isthmus.dev/isthmus/dashboard/view"
 )
 
@@ -87,7 +87,7 @@ func readCharts(ctx context.Context, c clients, a ask) (any, error) {
 		end = a.end().Truncate(seldom["charts"])
 	}
 	var out view.Charts
-	if s, err := c.federation.Status(ctx, &admin.StatusRequest{}); err == nil && s.GetPrometheusUrl() != "" { // the charts work without it
+	if s, err := c.federation.Status(ctx, &adminpb.StatusRequest{}); err == nil && s.GetPrometheusUrl() != "" { // the charts work without it
 		out.Spans = longSpans
 	}
 	for _, one := range charts {
@@ -105,7 +105,7 @@ func readCharts(ctx context.Context, c clients, a ask) (any, error) {
 			}
 			expression = `label_replace(sum(` + expression + `), "federation", "all", "", "")`
 		}
-		r, err := c.mesh.Query(ctx, &admin.QueryRequest{
+		r, err := c.mesh.Query(ctx, &adminpb.QueryRequest{
 			Expression: expression, EndUnixMs: end.UnixMilli(), SpanMs: span.Milliseconds(), StepMs: step.Milliseconds(),
 		})
 		if err != nil {
@@ -126,7 +126,7 @@ func readQuery(ctx context.Context, c clients, a ask) (any, error) {
 	if err != nil || since < 0 {
 		return nil, status.Errorf(codes.InvalidArgument, "invalid time range %.40q: use a duration such as 30m", q.Get("since"))
 	}
-	request := &admin.QueryRequest{Expression: q.Get("expression"), EndUnixMs: a.end().UnixMilli(), SpanMs: since.Milliseconds()}
+	request := &adminpb.QueryRequest{Expression: q.Get("expression"), EndUnixMs: a.end().UnixMilli(), SpanMs: since.Milliseconds()}
 	if q.Has("coarse") { // for sparklines
 		request.StepMs = chartStep.Milliseconds()
 	}
@@ -139,6 +139,6 @@ func readQuery(ctx context.Context, c clients, a ask) (any, error) {
 }
 
 func readMetrics(ctx context.Context, c clients, _ ask) (any, error) {
-	r, err := c.mesh.ListMetrics(ctx, &admin.ListMetricsRequest{})
+	r, err := c.mesh.ListMetrics(ctx, &adminpb.ListMetricsRequest{})
 	return view.MetricsOf(r), err
 }

@@ -7,15 +7,15 @@ import (
 	"google.golang.org/grpc/status"
 	"google.golang.org/protobuf/proto"
 
-	"isthmus.dev/isthmus/api/admin"
+	"isthmus.dev/isthmus/api/adminpb"
 	"isthmus.dev/isthmus/config"
 	"isthmus.dev/isthmus/config/draft"
 	"isthmus.dev/isthmus/dashboard/view"
-	"isthmus.dev/isthmus/internal/redact"
+	"isthmus.dev/isthmus/mesh/redact"
 )
 
 func readRoutes(ctx context.Context, c clients, _ ask) (any, error) {
-	r, err := c.mesh.ListRoutes(ctx, &admin.ListRoutesRequest{})
+	r, err := c.mesh.ListRoutes(ctx, &adminpb.ListRoutesRequest{})
 	return view.RoutesOf(r), err
 }
 
@@ -31,15 +31,15 @@ func routeNamed(segment string) (kind, name string) {
 // readRoute shows one route and how it became what it is.
 func readRoute(ctx context.Context, c clients, a ask) (any, error) {
 	kind, name := routeNamed(a.name)
-	history, err := c.config.History(ctx, &admin.HistoryRequest{Kind: kind, Namespace: a.namespace, Name: name})
+	history, err := c.config.History(ctx, &adminpb.HistoryRequest{Kind: kind, Namespace: a.namespace, Name: name})
 	if err != nil {
 		return nil, err
 	}
-	policies, err := c.config.Get(ctx, &admin.GetRequest{Kind: config.KindDestinationRule, AllNamespaces: true})
+	policies, err := c.config.Get(ctx, &adminpb.GetRequest{Kind: config.KindDestinationRule, AllNamespaces: true})
 	if err != nil {
 		return nil, err
 	}
-	var versions []*admin.Object
+	var versions []*adminpb.Object
 	for _, v := range history.GetObjects() {
 		versions = append(versions, withoutCredentials(v))
 	}
@@ -47,7 +47,7 @@ func readRoute(ctx context.Context, c clients, a ask) (any, error) {
 }
 
 // withoutCredentials returns an object as a page may show it.
-func withoutCredentials(o *admin.Object) *admin.Object {
+func withoutCredentials(o *adminpb.Object) *adminpb.Object {
 	o = proto.CloneOf(o)
 	o.Json = redact.JSON(o.GetJson())
 	return o
@@ -61,7 +61,7 @@ func readDraft(ctx context.Context, c clients, a ask) (any, error) {
 		return nil, err
 	}
 	kind, name := routeNamed(a.name)
-	old, err := c.config.Get(ctx, &admin.GetRequest{Kind: kind, Namespace: a.namespace, Name: name})
+	old, err := c.config.Get(ctx, &adminpb.GetRequest{Kind: kind, Namespace: a.namespace, Name: name})
 	if err != nil {
 		return nil, err
 	}
@@ -84,14 +84,14 @@ func readDraft(ctx context.Context, c clients, a ask) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	moved, err := c.mesh.Forecast(ctx, &admin.ForecastRequest{Changes: []*admin.ExplainChange{next.Change()}, Namespace: a.namespace})
+	moved, err := c.mesh.Forecast(ctx, &adminpb.ForecastRequest{Changes: []*adminpb.ExplainChange{next.Change()}, Namespace: a.namespace})
 	return view.DraftOf(next, difference, tried, preview, moved), err
 }
 
 // preview asks what becomes of a caller's requests to the rule's first host, now and then.
 func (c clients) preview(ctx context.Context, next draft.Draft, from string) (out draft.Preview, err error) {
 	if from == "" {
-		proxies, err := c.mesh.ProxyStatus(ctx, &admin.ProxyStatusRequest{})
+		proxies, err := c.mesh.ProxyStatus(ctx, &adminpb.ProxyStatusRequest{})
 		if err != nil {
 			return out, err
 		}
@@ -103,12 +103,12 @@ func (c clients) preview(ctx context.Context, next draft.Draft, from string) (ou
 	if err != nil {
 		return out, err
 	}
-	call := &admin.ExplainRequest{From: from, Namespace: next.Old.GetNamespace(), Host: draft.FullHost(append(route.Hosts, "")[0], next.Old.GetNamespace()), Path: "/", Method: "GET"}
+	call := &adminpb.ExplainRequest{From: from, Namespace: next.Old.GetNamespace(), Host: draft.FullHost(append(route.Hosts, "")[0], next.Old.GetNamespace()), Path: "/", Method: "GET"}
 	now, err := c.mesh.Explain(ctx, call)
 	if err != nil {
 		return out, err
 	}
-	call.Changes = []*admin.ExplainChange{next.Change()}
+	call.Changes = []*adminpb.ExplainChange{next.Change()}
 	then, err := c.mesh.Explain(ctx, call)
 	return draft.PreviewOf(now, then), err
 }

@@ -5,7 +5,7 @@ import (
 	"sync"
 	"time"
 
-	"isthmus.dev/isthmus/api/admin"
+	"isthmus.dev/isthmus/api/adminpb"
 	"isthmus.dev/isthmus/dashboard/view"
 )
 
@@ -25,16 +25,16 @@ func (f *finder) index(ctx context.Context, c clients) (*view.Index, error) {
 	if f.now != nil && time.Since(f.made) < indexLasts {
 		return f.now, nil
 	}
-	services, err := c.mesh.ListServices(ctx, &admin.ListServicesRequest{})
+	services, err := c.mesh.ListServices(ctx, &adminpb.ListServicesRequest{})
 	if err != nil {
 		return nil, err
 	}
 	// The others are worth less than an answer: a control plane that does not have one has the rest.
-	members, _ := c.federation.ListClusters(ctx, &admin.ListClustersRequest{})
-	proxies, _ := c.mesh.ProxyStatus(ctx, &admin.ProxyStatusRequest{})
-	routes, _ := c.mesh.ListRoutes(ctx, &admin.ListRoutesRequest{})
-	findings, _ := c.config.Analyze(ctx, &admin.AnalyzeRequest{})
-	events, _ := eventsOf(ctx, c, &admin.EventsRequest{})
+	members, _ := c.federation.ListClusters(ctx, &adminpb.ListClustersRequest{})
+	proxies, _ := c.mesh.ProxyStatus(ctx, &adminpb.ProxyStatusRequest{})
+	routes, _ := c.mesh.ListRoutes(ctx, &adminpb.ListRoutesRequest{})
+	findings, _ := c.config.Analyze(ctx, &adminpb.AnalyzeRequest{})
+	events, _ := eventsOf(ctx, c, &adminpb.EventsRequest{})
 	f.now, f.made = view.IndexOf(services, members, proxies, routes, findings, events), time.Now()
 	return f.now, nil
 }

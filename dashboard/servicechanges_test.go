@@ -9,27 +9,26 @@ import (
 
 	"google.golang.org/protobuf/encoding/protojson"
 
-	"isthmus.dev/isthmus/controlplane/app"
-	"isthmus.dev/isthmus/dashboard/internal/scope"
-	"isthmus.dev/isthmus/internal/rpc/changesync"
-	"isthmus.dev/isthmus/internal/rpc/inspectadmin"
-	"isthmus.dev/isthmus/test/meshtest"
+	"isthmus.dev/isthmus/api/rpc/adminrpc"
+	"isthmus.dev/isthmus/controlplane"
+	"isthmus.dev/isthmus/dashboard/scope"
+	"isthmus.dev/isthmus/test/kit/meshtest"
 )
 
 func TestServiceChangesShowAnotherClustersPolicyOnlyWithAGrant(t *testing.T) {
 	m := meshtest.Start(t, meshtest.Clusters("east", "west"))
 	east, west := m.Cluster("east"), m.Cluster("west")
-	west.Reconfigure(func(c *app.Config) { c.DashboardURL = "https://west.test/" })
+	west.Reconfigure(func(c *controlplane.Config) { c.DashboardURL = "https://west.test/" })
 	for _, c := range []*meshtest.Cluster{east, west} {
 		c.Register(meshtest.Instance{Namespace: "shop", Name: "reviews-1", Service: "reviews", Export: true})
 	}
 	// await returns the page once west's report satisfies ok.
-	await := func(viewer scope.Scope, ok func(*changesync.ChangeReport) bool) string {
+	await := func(viewer scope.Scope, ok func(*adminrpc.ChangeReport) bool) string {
 		t.Helper()
 		a := must(findFor(viewer, serviceChangesPage+"/shop/reviews"))
 		for begun := time.Now(); ; time.Sleep(50 * time.Millisecond) {
 			data := must(pages[a.page](t.Context(), clientsOf(east.Admin(), time.Time{}).within(a.scope), a))
-			text, page := must(json.Marshal(data)), &inspectadmin.ServiceChangesResponse{}
+			text, page := must(json.Marshal(data)), &adminrpc.ServiceChangesResponse{}
 			if err := protojson.Unmarshal(text, page); err != nil {
 				t.Fatal(err)
 			}
@@ -41,14 +40,14 @@ func TestServiceChangesShowAnotherClustersPolicyOnlyWithAGrant(t *testing.T) {
 			}
 		}
 	}
-	await(scope.All(), func(r *changesync.ChangeReport) bool { return r.GetPolicies() == 1 && r.GetRoutes() == 1 })
+	await(scope.All(), func(r *adminrpc.ChangeReport) bool { return r.GetPolicies() == 1 && r.GetRoutes() == 1 })
 	west.Apply(`
 apiVersion: security.istio.io/v1
 kind: AuthorizationPolicy
 metadata: {name: lockdown, namespace: isthmus-system}
 spec: {action: DENY, rules: [{to: [{operation: {paths: [/payroll]}}]}]}
 `)
-	text := await(scope.All(), func(r *changesync.ChangeReport) bool { return r.GetPolicies() == 2 && r.GetRoutes() == 1 })
+	text := await(scope.All(), func(r *adminrpc.ChangeReport) bool { return r.GetPolicies() == 2 && r.GetRoutes() == 1 })
 	if strings.Contains(text, "AuthorizationPolicy") || !strings.Contains(text, `"https://west.test"`) {
 		t.Errorf("without a grant, want the link and no change: %s", text)
 	}
@@ -58,8 +57,8 @@ kind: ObserverGrant
 metadata: {name: east, namespace: isthmus-system}
 spec: {clusters: [east], namespaces: ["*"]}
 `)
-	listed := func(r *changesync.ChangeReport) bool {
-		return slices.ContainsFunc(r.GetChanges(), func(c *changesync.ServiceChange) bool { return c.GetKind() == "AuthorizationPolicy" })
+	listed := func(r *adminrpc.ChangeReport) bool {
+		return slices.ContainsFunc(r.GetChanges(), func(c *adminrpc.ServiceChange) bool { return c.GetKind() == "AuthorizationPolicy" })
 	}
 	if text := await(scope.All(), listed); !strings.Contains(text, "lockdown") || strings.Contains(text, "payroll") {
 		t.Errorf("with a grant, want the policy's name and not its contents: %s", text)

@@ -24,10 +24,8 @@ import (
 
 	"github.com/coreos/go-oidc/v3/oidc/oidctest"
 
-	"isthmus.dev/isthmus/api/admin"
-	"isthmus.dev/isthmus/dashboard/internal/signin"
-
-	"isthmus.dev/isthmus/dashboard/internal/pagesecret"
+	"isthmus.dev/isthmus/api/adminpb"
+	"isthmus.dev/isthmus/dashboard/auth"
 )
 
 // team is a shared dashboard in front of [everything]. Each user is in the group of the same name.
@@ -67,9 +65,9 @@ func newTeam(t *testing.T) *team {
 		}
 	}))
 	t.Cleanup(metrics.Close)
-	var grants []signin.Grant
+	var grants []auth.Grant
 	for _, text := range []string{"view:admin=*", "tap:admin=*", "view:reader=shop", "write:owner=shop", "tap:owner=shop"} {
-		grants = append(grants, must(signin.ParseGrant(text)))
+		grants = append(grants, must(auth.ParseGrant(text)))
 	}
 	listener := must(net.Listen("tcp", "127.0.0.1:0"))
 	m := &team{t: t, plane: &everything{}, url: "http://" + listener.Addr().String(), log: filepath.Join(t.TempDir(), "log")}
@@ -77,7 +75,7 @@ func newTeam(t *testing.T) *team {
 	m.server = New(Config{
 		Admin: m.plane, Metrics: metricsEcho{metrics.Listener.Addr().String()}, AllowTap: true, AllowWrites: true,
 		Log: slog.New(slog.NewTextHandler(log, nil)),
-		Users: signin.New(signin.Config{ExternalURL: m.url, Grants: grants, OIDC: &signin.OIDC{
+		Users: auth.New(auth.Config{ExternalURL: m.url, Grants: grants, OIDC: &auth.OIDC{
 			Issuer: issuer.URL, ClientID: "isthmus", UsernameClaim: "sub", GroupsClaim: "groups", Prefix: "oidc:", Client: issuer.Client(),
 		}}),
 	})
@@ -109,7 +107,7 @@ func (m *team) signIn(user string) http.Header {
 		m.t.Fatalf("sign in as %s: %s: %v", user, response.Status, err)
 	}
 	cookie := response.Cookies()[0]
-	return http.Header{"Cookie": {cookie.Name + "=" + cookie.Value}, pagesecret.Header: {body.Secret}, "Origin": {m.url}}
+	return http.Header{"Cookie": {cookie.Name + "=" + cookie.Value}, auth.PageSecretHeader: {body.Secret}, "Origin": {m.url}}
 }
 
 // read returns a response, or the first event of a stream of pages.
@@ -245,7 +243,7 @@ func TestWritesAndTapsNeedPermissionAndAreAudited(t *testing.T) {
 		}
 	}
 	for _, request := range m.plane.received() {
-		if _, applied := request.(*admin.ApplyRequest); applied {
+		if _, applied := request.(*adminpb.ApplyRequest); applied {
 			t.Fatal("a denied write reached the control plane")
 		}
 	}

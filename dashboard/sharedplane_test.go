@@ -12,8 +12,8 @@ import (
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/reflect/protoreflect"
 
-	"isthmus.dev/isthmus/api/admin"
-	"isthmus.dev/isthmus/internal/rpc/inspectadmin"
+	"isthmus.dev/isthmus/api/adminpb"
+	"isthmus.dev/isthmus/api/rpc/adminrpc"
 )
 
 // secret is the namespace that restricted viewers must never see.
@@ -37,10 +37,10 @@ func (e *everything) Invoke(_ context.Context, _ string, request, response any, 
 	e.requests = append(e.requests, request.(proto.Message))
 	e.mu.Unlock()
 	fill(response.(proto.Message).ProtoReflect(), "shop", 0)
-	if q, ok := request.(*admin.QueryRequest); ok && !strings.Contains(q.GetExpression(), `destination_service_namespace=`) {
-		response.(*admin.QueryResponse).Series[0].Labels = map[string]string{"destination_service_namespace": secret}
+	if q, ok := request.(*adminpb.QueryRequest); ok && !strings.Contains(q.GetExpression(), `destination_service_namespace=`) {
+		response.(*adminpb.QueryResponse).Series[0].Labels = map[string]string{"destination_service_namespace": secret}
 	}
-	if r, ok := request.(*inspectadmin.ServiceAccessRequest); ok && r.GetScoped() && !slices.Contains(r.GetVisible(), secret) {
+	if r, ok := request.(*adminrpc.ServiceAccessRequest); ok && r.GetScoped() && !slices.Contains(r.GetVisible(), secret) {
 		// The control plane filters this response itself.
 		encoded := must(proto.Marshal(response.(proto.Message)))
 		return proto.Unmarshal(bytes.ReplaceAll(encoded, []byte(secret), []byte("other")), response.(proto.Message))

@@ -18,7 +18,7 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
-	"isthmus.dev/isthmus/dashboard/internal/scope"
+	"isthmus.dev/isthmus/dashboard/scope"
 )
 
 // reader reads server-sent events as a browser does.

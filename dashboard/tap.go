@@ -10,10 +10,10 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
-	"isthmus.dev/isthmus/api/admin"
+	"isthmus.dev/isthmus/api/adminpb"
 	"isthmus.dev/isthmus/api/rpc/adminrpc"
-	"isthmus.dev/isthmus/api/tap"
-	"isthmus.dev/isthmus/dashboard/internal/scope"
+	"isthmus.dev/isthmus/api/tappb"
+	"isthmus.dev/isthmus/dashboard/scope"
 	"isthmus.dev/isthmus/dashboard/view"
 	"isthmus.dev/isthmus/internal/hint"
 )
@@ -94,11 +94,11 @@ func (s *Server) openTap(ctx context.Context, r *http.Request) (adminrpc.Mesh_Ta
 		return nil, status.Errorf(codes.InvalidArgument, "the request filter has %d bytes; the limit is %d", len(r.URL.RawQuery), longestQuery)
 	}
 	q := r.URL.Query()
-	filter, err := tap.ParseFilter(q.Get("from"), q.Get("to"), q.Get("path"), q.Get("method"), q.Get("status"))
+	filter, err := tappb.ParseFilter(q.Get("from"), q.Get("to"), q.Get("path"), q.Get("method"), q.Get("status"))
 	if err != nil {
 		return nil, status.Error(codes.InvalidArgument, err.Error())
 	}
-	return s.feeds.clients(time.Time{}).within(viewerOf(r).Tap).mesh.Tap(ctx, &admin.TapRequest{Filter: filter, Most: tap.DefaultMost})
+	return s.feeds.clients(time.Time{}).within(viewerOf(r).Tap).mesh.Tap(ctx, &adminpb.TapRequest{Filter: filter, Most: tappb.DefaultMost})
 }
 
 func tapped(t view.Tapped) []byte {
@@ -128,7 +128,7 @@ func (b *basket) fill(stream adminrpc.Mesh_TapClient) error {
 	}
 }
 
-func (b *basket) put(r *admin.TapResponse) {
+func (b *basket) put(r *adminpb.TapResponse) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	if why := r.GetSilent(); why != "" {
@@ -182,7 +182,7 @@ func (u *untraced) found(ctx context.Context, mesh adminrpc.MeshClient) (ids []s
 	}
 	ctx, cancel := context.WithTimeout(ctx, readLate)
 	defer cancel()
-	r, err := mesh.ListTraces(ctx, &admin.ListTracesRequest{Limit: mostTraces})
+	r, err := mesh.ListTraces(ctx, &adminpb.ListTracesRequest{Limit: mostTraces})
 	if err != nil {
 		return nil
 	}

@@ -11,21 +11,21 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
-	"isthmus.dev/isthmus/api/admin"
-	"isthmus.dev/isthmus/api/tap"
+	"isthmus.dev/isthmus/api/adminpb"
+	"isthmus.dev/isthmus/api/rpc/rpcerror"
+	"isthmus.dev/isthmus/api/tappb"
 	"isthmus.dev/isthmus/dashboard/view"
 	"isthmus.dev/isthmus/internal/hint"
-	"isthmus.dev/isthmus/internal/hint/wire"
 )
 
 // Tap tells of one call, and of as many that are left out as the path says; or it refuses as a control plane does that may not.
-func (p *plane) Tap(r *admin.TapRequest, stream grpc.ServerStreamingServer[admin.TapResponse]) error {
+func (p *plane) Tap(r *adminpb.TapRequest, stream grpc.ServerStreamingServer[adminpb.TapResponse]) error {
 	if p.away.Load() {
-		return wire.Status(hint.Wrap(status.Error(codes.FailedPrecondition, "this control plane shows nobody single calls"), "start it with --allow-tap"))
+		return rpcerror.Status(hint.Wrap(status.Error(codes.FailedPrecondition, "this control plane shows nobody single calls"), "start it with --allow-tap"))
 	}
 	p.tapped.Store(r.GetFilter())
-	call := &tap.Call{Service: p.name, Code: 503, Path: "/a", TraceId: strings.Repeat("a", 32)}
-	if err := stream.Send(&admin.TapResponse{Cluster: "east", Told: &tap.Told{Calls: []*tap.Call{call}, Matched: 41}}); err != nil {
+	call := &tappb.Call{Service: p.name, Code: 503, Path: "/a", TraceId: strings.Repeat("a", 32)}
+	if err := stream.Send(&adminpb.TapResponse{Cluster: "east", Told: &tappb.Told{Calls: []*tappb.Call{call}, Matched: 41}}); err != nil {
 		return err
 	}
 	<-stream.Context().Done()
@@ -93,7 +93,7 @@ func TestTapRefused(t *testing.T) {
 func TestBasket(t *testing.T) {
 	var b basket
 	for i := range 10 * mostWaiting {
-		b.put(&admin.TapResponse{Told: &tap.Told{Calls: []*tap.Call{{Path: fmt.Sprint(i)}}, Matched: 1}})
+		b.put(&adminpb.TapResponse{Told: &tappb.Told{Calls: []*tappb.Call{{Path: fmt.Sprint(i)}}, Matched: 1}})
 	}
 	var got view.Tapped
 	if !b.take(&got) || len(got.Calls) != mostWaiting || got.Calls[mostWaiting-1].Path != fmt.Sprint(10*mostWaiting-1) {

@@ -4,10 +4,10 @@ import (
 	"encoding/json"
 	"net/http"
 
-	"isthmus.dev/isthmus/api/admin"
+	"isthmus.dev/isthmus/api/adminpb"
 	"isthmus.dev/isthmus/api/rpc/adminrpc"
 	"isthmus.dev/isthmus/config/draft"
-	"isthmus.dev/isthmus/dashboard/internal/scope"
+	"isthmus.dev/isthmus/dashboard/scope"
 	"isthmus.dev/isthmus/dashboard/view"
 	"isthmus.dev/isthmus/internal/exit"
 )
@@ -37,7 +37,7 @@ func (s *Server) changeRoute(w http.ResponseWriter, r *http.Request) (err error)
 		return exit.Usagef("invalid request body: %v", err)
 	}
 	kind, name := routeNamed(r.PathValue("name"))
-	c, kept := adminrpc.NewConfigClient(s.admin), &admin.HistoryRequest{Kind: kind, Namespace: r.PathValue("namespace"), Name: name}
+	c, kept := adminrpc.NewConfigClient(s.admin), &adminpb.HistoryRequest{Kind: kind, Namespace: r.PathValue("namespace"), Name: name}
 	history, err := c.History(r.Context(), kept)
 	if err != nil {
 		return err
@@ -57,7 +57,7 @@ func (s *Server) changeRoute(w http.ResponseWriter, r *http.Request) (err error)
 	return nil
 }
 
-// mayWrite checks the write permission. [door.Guard] has already rejected any Origin but the dashboard's own.
+// mayWrite checks the write permission. [auth.Guard] has already rejected any Origin but the dashboard's own.
 func (s *Server) mayWrite(r *http.Request) error {
 	switch {
 	case s.users == nil || !s.door.AllowWrites:
@@ -71,7 +71,7 @@ func (s *Server) mayWrite(r *http.Request) error {
 }
 
 // of makes the draft, which is refused unless the object still is as it was seen.
-func (c routeChange) of(versions []*admin.Object) (next draft.Draft, err error) {
+func (c routeChange) of(versions []*adminpb.Object) (next draft.Draft, err error) {
 	if len(versions) > 0 && c.Weights != "" {
 		var weights map[string]uint32
 		if weights, err = draft.ParseWeights(c.Weights); err == nil {

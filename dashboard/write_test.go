@@ -13,35 +13,34 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
-	"isthmus.dev/isthmus/api/admin"
+	"isthmus.dev/isthmus/api/adminpb"
 	"isthmus.dev/isthmus/api/rpc/adminrpc"
-
-	"isthmus.dev/isthmus/dashboard/internal/pagesecret"
+	"isthmus.dev/isthmus/dashboard/auth"
 )
 
 // registry keeps the versions of one VirtualService, and takes a change only of the newest.
 type registry struct {
 	adminrpc.UnimplementedConfigServer
 	mu       sync.Mutex // guards versions
-	versions []*admin.Object
+	versions []*adminpb.Object
 }
 
-func (r *registry) History(context.Context, *admin.HistoryRequest) (*admin.HistoryResponse, error) {
+func (r *registry) History(context.Context, *adminpb.HistoryRequest) (*adminpb.HistoryResponse, error) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	return &admin.HistoryResponse{Objects: append([]*admin.Object{}, r.versions...)}, nil
+	return &adminpb.HistoryResponse{Objects: append([]*adminpb.Object{}, r.versions...)}, nil
 }
 
-func (r *registry) Apply(_ context.Context, a *admin.ApplyRequest) (*admin.ApplyResponse, error) {
+func (r *registry) Apply(_ context.Context, a *adminpb.ApplyRequest) (*adminpb.ApplyResponse, error) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	now := r.versions[0]
 	if a.GetExpect()["VirtualService shop/reviews"] != now.GetVersion() {
 		return nil, status.Error(codes.Aborted, "somebody has changed it")
 	}
-	next := &admin.Object{Kind: now.GetKind(), Namespace: now.GetNamespace(), Name: now.GetName(), Version: now.GetVersion() + 1, Json: a.GetFiles()[0].GetYaml()}
-	r.versions = append([]*admin.Object{next}, r.versions...)
-	return &admin.ApplyResponse{Applied: true, Objects: []*admin.Object{next}}, nil
+	next := &adminpb.Object{Kind: now.GetKind(), Namespace: now.GetNamespace(), Name: now.GetName(), Version: now.GetVersion() + 1, Json: a.GetFiles()[0].GetYaml()}
+	r.versions = append([]*adminpb.Object{next}, r.versions...)
+	return &adminpb.ApplyResponse{Applied: true, Objects: []*adminpb.Object{next}}, nil
 }
 
 func (r *registry) weights() string {
@@ -61,7 +60,7 @@ const reviewsRoute = `{"apiVersion":"networking.istio.io/v1","kind":"VirtualServ
 
 // TestChangeRoute: only a page that was let in changes a route, only where the dashboard may, and only what the person has seen.
 func TestChangeRoute(t *testing.T) {
-	kept := &registry{versions: []*admin.Object{{Kind: "VirtualService", Namespace: "shop", Name: "reviews", Version: 7, Json: []byte(reviewsRoute)}}}
+	kept := &registry{versions: []*adminpb.Object{{Kind: "VirtualService", Namespace: "shop", Name: "reviews", Version: 7, Json: []byte(reviewsRoute)}}}
 	shows, shown := serveWith(t, &plane{config: kept}, Config{Bearer: bearer})
 	writes, address := serveWith(t, &plane{config: kept}, Config{Bearer: bearer, AllowWrites: true})
 	reader, page := enter(t, shows, shown), enter(t, writes, address)
@@ -129,5 +128,5 @@ func enter(t *testing.T, s *Server, address string) http.Header {
 		t.Fatalf("%d: %v", answer.StatusCode, err)
 	}
 	c := answer.Cookies()[0]
-	return http.Header{pagesecret.Header: {said.Secret}, "Cookie": {c.Name + "=" + c.Value}, "Origin": {"http://" + address}}
+	return http.Header{auth.PageSecretHeader: {said.Secret}, "Cookie": {c.Name + "=" + c.Value}, "Origin": {"http://" + address}}
 }

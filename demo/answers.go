@@ -12,7 +12,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
-	"isthmus.dev/isthmus/api/admin"
+	"isthmus.dev/isthmus/api/adminpb"
 	"isthmus.dev/isthmus/api/rpc/adminrpc"
 	"isthmus.dev/isthmus/demo/control"
 	"isthmus.dev/isthmus/demo/topology"
@@ -61,7 +61,7 @@ func allHealthy(ctx context.Context, live Live, from string, to topology.Service
 		return err
 	}
 	defer conn.Close()
-	reply, err := adminrpc.NewMeshClient(conn).ListServices(ctx, &admin.ListServicesRequest{})
+	reply, err := adminrpc.NewMeshClient(conn).ListServices(ctx, &adminpb.ListServicesRequest{})
 	if err != nil {
 		return err
 	}

@@ -20,26 +20,26 @@ import (
 	"isthmus.dev/isthmus/demo/topology"
 	"isthmus.dev/isthmus/internal/exit"
 	"isthmus.dev/isthmus/internal/hint"
-	"isthmus.dev/isthmus/internal/output"
+	"isthmus.dev/isthmus/internal/terminal"
 )
 
 // format is the value of the root's -o.
-func format(cmd *cobra.Command) (output.Format, error) {
+func format(cmd *cobra.Command) (terminal.Format, error) {
 	text := ""
 	if f := cmd.Flag("output"); f != nil {
 		text = f.Value.String()
 	}
-	f, err := output.ParseFormat(text)
-	if err == nil && f != output.Table && f != output.JSON {
+	f, err := terminal.ParseFormat(text)
+	if err == nil && f != terminal.Table && f != terminal.JSON {
 		err = exit.Usagef("-o %s: demo commands support only table and json", text)
 	}
 	return f, err
 }
 
 // show prints a document on standard output in the asked format.
-func show(cmd *cobra.Command, f output.Format, doc any, text func(io.Writer)) error {
-	p := output.Printer{Out: cmd.OutOrStdout(), Err: cmd.ErrOrStderr(), Format: f}
-	return p.Print(output.View{Doc: doc, Text: func(p *output.Printer) { text(p.Out) }})
+func show(cmd *cobra.Command, f terminal.Format, doc any, text func(io.Writer)) error {
+	p := terminal.Printer{Out: cmd.OutOrStdout(), Err: cmd.ErrOrStderr(), Format: f}
+	return p.Print(terminal.View{Doc: doc, Text: func(p *terminal.Printer) { text(p.Out) }})
 }
 
 // interruptible ends with the command's context or on the signals that end programs.
@@ -131,7 +131,7 @@ func up(cmd *cobra.Command, cfg Config, flags upFlags) error {
 		}
 		return show(cmd, f, live.Document, func(w io.Writer) { summary(w, live.Document) })
 	}
-	if f == output.JSON {
+	if f == terminal.JSON {
 		cfg.Story = nil // standard output is one document
 	}
 	if cfg.Story == nil {
@@ -278,7 +278,7 @@ func logsCommand() *cobra.Command {
 			if err != nil {
 				return err
 			}
-			if f == output.JSON {
+			if f == terminal.JSON {
 				doc, err := docOfLogs(files)
 				if err != nil {
 					return err

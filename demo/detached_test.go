@@ -16,11 +16,11 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
-	"isthmus.dev/isthmus/demo/capture"
 	"isthmus.dev/isthmus/demo/control"
 	"isthmus.dev/isthmus/demo/host"
-	"isthmus.dev/isthmus/internal/cli/workload"
+	"isthmus.dev/isthmus/demo/pcap"
 	"isthmus.dev/isthmus/internal/hint"
+	"isthmus.dev/isthmus/proxy/machine/workload"
 )
 
 // TestDetached is one demo from up to down, with all that can be done to it.
@@ -331,12 +331,12 @@ func (l *lab) capture(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	onLink, err := capture.OnLink(link)
+	onLink, err := pcap.OnLink(link)
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer onLink.Close()
-	inPod, err := capture.InPod(pod)
+	inPod, err := pcap.InPod(pod)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -349,7 +349,7 @@ func (l *lab) capture(t *testing.T) {
 	defer cancel()
 	texts := []string{"Marker: find-me-9", "find-me-9 at ", "not-sent"}
 	seen := func(n []int) bool { return n[0] > 0 && n[1] > 0 }
-	for where, s := range map[string]*capture.Source{"link": onLink, "pod": inPod} {
+	for where, s := range map[string]*pcap.Source{"link": onLink, "pod": inPod} {
 		got, err := s.Count(ctx, texts, seen)
 		if err != nil || !seen(got) || got[2] != 0 {
 			t.Errorf("%s: %v, packets with %q: %v", where, err, texts, got)

@@ -9,9 +9,9 @@ import (
 
 	"isthmus.dev/isthmus/demo/control"
 	"isthmus.dev/isthmus/demo/host"
-	"isthmus.dev/isthmus/internal/cli/workload"
 	"isthmus.dev/isthmus/internal/exit"
 	"isthmus.dev/isthmus/internal/hint"
+	"isthmus.dev/isthmus/proxy/machine/workload"
 )
 
 // Place is the demo in dir as a place to run workloads in; an empty dir is the default folder. The demo must run.

@@ -13,13 +13,13 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"isthmus.dev/isthmus/api/admin"
+	"isthmus.dev/isthmus/api/adminpb"
 	"isthmus.dev/isthmus/api/rpc/adminrpc"
 	"isthmus.dev/isthmus/demo/call"
 	"isthmus.dev/isthmus/demo/control"
 	"isthmus.dev/isthmus/demo/topology"
-	"isthmus.dev/isthmus/internal/cli/workload"
 	"isthmus.dev/isthmus/mesh"
+	"isthmus.dev/isthmus/proxy/machine/workload"
 )
 
 // pods runs programs in the callers' pods of the demo that the command line
@@ -120,7 +120,7 @@ func (p pods) Services(ctx context.Context, cluster string) ([]call.Service, err
 	defer conn.Close()
 	ctx, cancel := context.WithTimeout(ctx, time.Second)
 	defer cancel()
-	reply, err := adminrpc.NewMeshClient(conn).ListServices(ctx, &admin.ListServicesRequest{})
+	reply, err := adminrpc.NewMeshClient(conn).ListServices(ctx, &adminpb.ListServicesRequest{})
 	if err != nil {
 		return shopServices(), nil
 	}

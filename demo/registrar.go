@@ -3,7 +3,7 @@ package demo
 import (
 	"context"
 
-	"isthmus.dev/isthmus/api/admin"
+	"isthmus.dev/isthmus/api/adminpb"
 	"isthmus.dev/isthmus/api/rpc/adminrpc"
 	"isthmus.dev/isthmus/demo/control"
 	"isthmus.dev/isthmus/demo/supervisor"
@@ -26,13 +26,13 @@ func (adminRegistrar) Register(ctx context.Context, socket string, w supervisor.
 	return reply.GetToken(), nil
 }
 
-func registration(w supervisor.Workload) *admin.RegisterWorkloadRequest {
-	r := &admin.RegisterWorkloadRequest{
+func registration(w supervisor.Workload) *adminpb.RegisterWorkloadRequest {
+	r := &adminpb.RegisterWorkloadRequest{
 		Kind: string(w.Kind), Namespace: w.Namespace, Name: w.Name, ServiceAccount: w.Account,
 		Address: w.Address, Zone: w.Zone, Labels: w.Labels, Service: w.Service, Export: w.Export, TokenOnly: w.Known,
 	}
 	for _, p := range w.Ports {
-		r.Ports = append(r.Ports, &admin.WorkloadPort{Name: p.Name, Number: uint32(p.Number), Protocol: p.Protocol})
+		r.Ports = append(r.Ports, &adminpb.WorkloadPort{Name: p.Name, Number: uint32(p.Number), Protocol: p.Protocol})
 	}
 	return r
 }
@@ -44,7 +44,7 @@ func (adminRegistrar) Deregister(ctx context.Context, socket, namespace, name st
 		return err
 	}
 	defer conn.Close()
-	_, err = adminrpc.NewMeshClient(conn).DeregisterWorkload(ctx, &admin.DeregisterWorkloadRequest{Namespace: namespace, Name: name})
+	_, err = adminrpc.NewMeshClient(conn).DeregisterWorkload(ctx, &adminpb.DeregisterWorkloadRequest{Namespace: namespace, Name: name})
 	return err
 }
 
@@ -55,7 +55,7 @@ func (adminRegistrar) Member(ctx context.Context, socket string) (bool, error) {
 		return false, err
 	}
 	defer conn.Close()
-	status, err := adminrpc.NewFederationClient(conn).Status(ctx, &admin.StatusRequest{})
+	status, err := adminrpc.NewFederationClient(conn).Status(ctx, &adminpb.StatusRequest{})
 	if err != nil {
 		return false, err
 	}

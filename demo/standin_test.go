@@ -27,7 +27,7 @@ import (
 	"isthmus.dev/isthmus/demo/control"
 	"isthmus.dev/isthmus/demo/supervisor"
 	"isthmus.dev/isthmus/demo/topology"
-	"isthmus.dev/isthmus/internal/cli/workload"
+	"isthmus.dev/isthmus/proxy/machine/workload"
 )
 
 // The programs of the demo are replaced by stand-ins: this test program under

@@ -12,9 +12,9 @@ import (
 
 	"go.yaml.in/yaml/v3"
 
-	"isthmus.dev/isthmus/controlplane/stat"
-	"isthmus.dev/isthmus/federation/peers"
-	"isthmus.dev/isthmus/internal/golden"
+	"isthmus.dev/isthmus/controlplane/telemetry/stat"
+	"isthmus.dev/isthmus/federation"
+	"isthmus.dev/isthmus/test/kit/golden"
 )
 
 // The files are what is described.
@@ -136,7 +136,7 @@ func TestThresholds(t *testing.T) {
 		t.Fatal(err)
 	}
 	for alert, limit := range map[string]float64{
-		"IsthmusCallsFail": stat.Tolerated, "IsthmusClocksApart": peers.ClocksApart.Seconds(), "IsthmusCatalogueStale": peers.CatalogueQuiet.Seconds(),
+		"IsthmusCallsFail": stat.Tolerated, "IsthmusClocksApart": federation.ClocksApart.Seconds(), "IsthmusCatalogueStale": federation.CatalogueQuiet.Seconds(),
 	} {
 		_, rule, _ := strings.Cut(string(text), "alert: "+alert+"\n")
 		rule, _, _ = strings.Cut(rule, "labels:")

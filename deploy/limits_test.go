@@ -10,8 +10,8 @@ import (
 	"testing"
 	"time"
 
-	"isthmus.dev/isthmus/internal/golden"
-	"isthmus.dev/isthmus/internal/limits"
+	"isthmus.dev/isthmus/mesh/limits"
+	"isthmus.dev/isthmus/test/kit/golden"
 )
 
 const (

@@ -21,13 +21,13 @@ import (
 	"github.com/prometheus/prometheus/util/annotations"
 
 	"isthmus.dev/isthmus/controlplane/telemetry"
-	"isthmus.dev/isthmus/internal/denial"
 	"isthmus.dev/isthmus/mesh"
+	"isthmus.dev/isthmus/mesh/denial"
 	"isthmus.dev/isthmus/mesh/traffic"
 )
 
-// ownPage is what a control plane tells of itself: controlplane/metric compares it with what it really says.
-const ownPage = "../controlplane/metric/testdata/busy.prom"
+// ownPage is what a control plane tells of itself: controlplane/telemetry/selfmetrics compares it with what it really says.
+const ownPage = "../controlplane/telemetry/selfmetrics/testdata/busy.prom"
 
 // kubernetesPage has the metrics in alerts that only a control plane on Kubernetes, or a proxy, reports.
 const kubernetesPage = `# TYPE isthmus_reconcile_failing_objects gauge

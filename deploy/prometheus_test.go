@@ -23,14 +23,14 @@ import (
 	"github.com/prometheus/common/model"
 	"github.com/prometheus/prometheus/promql/parser"
 
-	adminpb "isthmus.dev/isthmus/api/admin"
-	"isthmus.dev/isthmus/controlplane/app"
+	"isthmus.dev/isthmus/api/adminpb"
+	"isthmus.dev/isthmus/controlplane"
 	"isthmus.dev/isthmus/controlplane/telemetry"
 	"isthmus.dev/isthmus/controlplane/telemetry/promapi"
-	real "isthmus.dev/isthmus/internal/promtest"
 	"isthmus.dev/isthmus/mesh"
 	"isthmus.dev/isthmus/mesh/traffic"
-	"isthmus.dev/isthmus/test/meshtest"
+	"isthmus.dev/isthmus/test/kit/meshtest"
+	"isthmus.dev/isthmus/test/kit/promtest"
 )
 
 // Every expression of the dashboards and the alerts has the same answer here and in a real Prometheus that reads us as isthmus observe
@@ -50,10 +50,10 @@ func TestSameAnswers(t *testing.T) {
 	own := client.GathererFunc(func() ([]*dto.MetricFamily, error) { mu.Lock(); defer mu.Unlock(); return at(pages, now, count), nil })
 	ours := httptest.NewServer(promapi.HandlerAt(telemetry.NewQueries(store, log), own, log, clock))
 	defer ours.Close()
-	theirs := real.Start(t, told(t, ours.URL))
+	theirs := promtest.Start(t, told(t, ours.URL))
 	for {
-		real.AwaitScrape(t, ours.URL, theirs, `sum(isthmus_xds_nacks_total)`, clock()) // from /metrics
-		real.AwaitScrape(t, ours.URL, theirs, `sum(istio_requests_total)`, clock())    // from /federate
+		promtest.AwaitScrape(t, ours.URL, theirs, `sum(isthmus_xds_nacks_total)`, clock()) // from /metrics
+		promtest.AwaitScrape(t, ours.URL, theirs, `sum(istio_requests_total)`, clock())    // from /federate
 		if count == reads-1 {
 			break
 		}
@@ -64,7 +64,7 @@ func TestSameAnswers(t *testing.T) {
 		mu.Unlock()
 	}
 	for _, expression := range expressions {
-		real.Same(t, expression, real.Vector(t, ours.URL, expression, clock()), real.Vector(t, theirs, expression, clock()))
+		promtest.Same(t, expression, promtest.Vector(t, ours.URL, expression, clock()), promtest.Vector(t, theirs, expression, clock()))
 	}
 }
 
@@ -145,7 +145,7 @@ func running(t *testing.T, expressions []string) []*dto.MetricFamily {
 	t.Helper()
 	m := meshtest.Start(t, meshtest.Clusters("east", "west"))
 	east := m.Cluster("east")
-	east.Reconfigure(func(c *app.Config) { c.RootRotationInterval = 24 * time.Hour })
+	east.Reconfigure(func(c *controlplane.Config) { c.RootRotationInterval = 24 * time.Hour })
 	east.Run(meshtest.Instance{Namespace: "shop", Name: "reviews-1", Service: "reviews"})
 	certifyRoot(t, east)
 	backup, err := east.Trust().BackupAuthority(t.Context(), &adminpb.BackupAuthorityRequest{})

@@ -11,7 +11,7 @@ import (
 	"go.yaml.in/yaml/v3"
 
 	"isthmus.dev/isthmus/controlplane/telemetry"
-	real "isthmus.dev/isthmus/internal/promtest"
+	"isthmus.dev/isthmus/test/kit/promtest"
 )
 
 // What the programs are given has their form: nothing in it that they do not know.
@@ -108,7 +108,7 @@ func TestTools(t *testing.T) {
 	if there, err := filepath.Glob(providers.Providers[0].Options.Path + "/*.json"); err != nil || len(there) != len(Dashboards) {
 		t.Errorf("Grafana finds the dashboards %v, %v", there, err)
 	}
-	if out, err := exec.CommandContext(t.Context(), real.Tool(t, "promtool"), "check", "config", filepath.Join(folder, "prometheus.yml")).CombinedOutput(); err != nil {
+	if out, err := exec.CommandContext(t.Context(), promtest.Tool(t, "promtool"), "check", "config", filepath.Join(folder, "prometheus.yml")).CombinedOutput(); err != nil {
 		t.Errorf("promtool: %v\n%s", err, out)
 	}
 	if Own != telemetry.Job {

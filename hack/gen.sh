@@ -14,7 +14,7 @@ crds=deploy/chart/charts/crds/files
 
 # generated OUT lists the generated files below folder OUT, one a line.
 generated() {
-	(cd "$1" && find api demo/shop internal/rpc "$crds" \( -name '*.pb.go' -o -name '*.yaml' ! -path 'api/*' ! -path "$crds/isthmus.yaml" \) 2>/dev/null | LC_ALL=C sort)
+	(cd "$1" && find api demo/shop "$crds" \( -name '*.pb.go' -o -name '*.yaml' ! -path 'api/*' ! -path "$crds/isthmus.yaml" \) 2>/dev/null | LC_ALL=C sort)
 }
 
 # definitions OUT copies those of other modules. TestReferenceCRDs in config generates isthmus.yaml.

@@ -1,6 +1,6 @@
 #!/bin/sh
 # Installs Vault from conda-forge into .tools/vault, once, and prints the program's path.
-# Run it only through test/internal/vaulttest: a bundled database driver probes cloud metadata addresses at every start.
+# Run it only through test/kit/vaulttest: a bundled database driver probes cloud metadata addresses at every start.
 set -eu
 root=$(cd "$(dirname "$0")/.." && pwd)
 prefix=$root/.tools/vault

@@ -5,14 +5,14 @@ import (
 	"strconv"
 	"strings"
 
-	"isthmus.dev/isthmus/internal/ipstack"
+	"isthmus.dev/isthmus/mesh/ipstack"
 )
 
 // Gateway is where an east-west gateway is reached: at an address, or by a DNS name, as load balancers of some clouds are.
 type Gateway struct {
 	// Name is empty where an address was given.
 	Name string
-	// Address of one with a name has only a port until the name is looked up (federation/resolve).
+	// Address of one with a name has only a port until the name is looked up (federation/gateways/resolve).
 	Address netip.AddrPort
 }
 

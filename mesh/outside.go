@@ -5,7 +5,7 @@ import (
 	"slices"
 	"strings"
 
-	"isthmus.dev/isthmus/internal/ipstack"
+	"isthmus.dev/isthmus/mesh/ipstack"
 )
 
 // Outside describes a service that is none of the cluster's own: a host that somebody has entered. Its Service.Name has the host

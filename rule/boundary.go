@@ -3,7 +3,6 @@ package rule
 import (
 	"slices"
 
-	"isthmus.dev/isthmus/internal/boundary"
 	"isthmus.dev/isthmus/mesh"
 )
 
@@ -26,7 +25,7 @@ func (h *Host) bounding(c Caller) (out []*Policy) {
 }
 
 // Boundaries returns those that this cluster's DestinationRules set for the client.
-func (e *Effective) Boundaries() (out boundary.List) {
+func (e *Effective) Boundaries() (out mesh.Boundaries) {
 	for _, p := range e.bounding {
 		out = append(out, p.Boundary)
 	}

@@ -5,8 +5,8 @@ import (
 	"net/netip"
 	"slices"
 
-	"isthmus.dev/isthmus/internal/istiotrust"
 	"isthmus.dev/isthmus/mesh"
+	"isthmus.dev/isthmus/rule/istiotrust"
 )
 
 // Reaches reports whether the Gateway may configure the gateways of a namespace. Anyone who can create a pod can copy a label,

@@ -3,7 +3,6 @@ package rule
 import (
 	"strings"
 
-	"isthmus.dev/isthmus/internal/hostowners"
 	"isthmus.dev/isthmus/mesh"
 )
 
@@ -92,7 +91,7 @@ type Front struct {
 	// Routes are the rules bound to it, by namespace and name.
 	Routes []*Gated
 	// Owners is set once the Gateway is chosen for a proxy, and is the same for all of that proxy's.
-	Owners hostowners.Gateway `json:"-"`
+	Owners OwnedGateway `json:"-"`
 }
 
 // Meet gives the hosts that both of two names mean, as one name; ok is false if there are none. Either may be a wildcard:

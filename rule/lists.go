@@ -4,7 +4,7 @@ import (
 	"cmp"
 	"maps"
 
-	"isthmus.dev/isthmus/internal/sortedlist"
+	"isthmus.dev/isthmus/internal/immutable"
 	"isthmus.dev/isthmus/mesh"
 )
 
@@ -13,7 +13,7 @@ import (
 
 // WithAll is [Gate.With] for several objects.
 func (g *Gate) WithAll(changes map[mesh.ObjectName]*Access) *Gate {
-	all := sortedlist.Apply(cmp.Or(g, &Gate{}).All, changes, func(a *Access) mesh.ObjectName { return a.Object }, older)
+	all := immutable.ApplySorted(cmp.Or(g, &Gate{}).All, changes, func(a *Access) mesh.ObjectName { return a.Object }, older)
 	if all == nil {
 		return nil
 	}
@@ -22,7 +22,7 @@ func (g *Gate) WithAll(changes map[mesh.ObjectName]*Access) *Gate {
 
 // WithAll is [Reports.With] for several objects.
 func (r *Reports) WithAll(changes map[mesh.ObjectName]*Telemetry) *Reports {
-	all := sortedlist.Apply(cmp.Or(r, &Reports{}).All, changes, func(t *Telemetry) mesh.ObjectName { return t.Object }, func(a, b *Telemetry) int {
+	all := immutable.ApplySorted(cmp.Or(r, &Reports{}).All, changes, func(t *Telemetry) mesh.ObjectName { return t.Object }, func(a, b *Telemetry) int {
 		return cmp.Or(mesh.CompareAge(a.Since, b.Since), cmp.Compare(a.Object.Name, b.Object.Name))
 	})
 	if all == nil {
@@ -38,7 +38,7 @@ func (s *Scopes) WithAll(changes map[string]map[mesh.ObjectName]*Scope) *Scopes 
 		maps.Copy(next.by, s.by)
 	}
 	for namespace, of := range changes {
-		next.by[namespace] = sortedlist.Apply(next.by[namespace], of, func(s *Scope) mesh.ObjectName { return s.Object }, func(a, b *Scope) int {
+		next.by[namespace] = immutable.ApplySorted(next.by[namespace], of, func(s *Scope) mesh.ObjectName { return s.Object }, func(a, b *Scope) int {
 			return cmp.Or(mesh.CompareAge(a.Since, b.Since), cmp.Compare(a.Object.Name, b.Object.Name))
 		})
 		if next.by[namespace] == nil {

@@ -1,10 +1,9 @@
 package rule
 
 import (
-	"isthmus.dev/isthmus/internal/hostowners"
-	"isthmus.dev/isthmus/internal/ipstack"
-	"isthmus.dev/isthmus/internal/istiotrust"
 	"isthmus.dev/isthmus/mesh"
+	"isthmus.dev/isthmus/mesh/ipstack"
+	"isthmus.dev/isthmus/rule/istiotrust"
 	"isthmus.dev/isthmus/rule/resilience"
 )
 
@@ -19,7 +18,7 @@ type Mesh struct {
 	// Exports apply to objects without exportTo.
 	Exports ExportDefaults
 	// HostOwners reserves hosts for namespaces.
-	HostOwners hostowners.Table `json:",omitempty"`
+	HostOwners HostOwners `json:",omitempty"`
 	// GatewayNamespaces have the shared gateways; see [Listen.Reaches].
 	GatewayNamespaces []string `json:",omitempty"`
 	// Istio is the Istio mesh whose workloads count as this cluster's; nil if there is none.
@@ -179,7 +178,7 @@ func (m *Mesh) Stack() ipstack.Stack {
 }
 
 // Owners returns HostOwners. m may be nil.
-func (m *Mesh) Owners() hostowners.Table {
+func (m *Mesh) Owners() HostOwners {
 	if m == nil {
 		return nil
 	}

@@ -4,12 +4,12 @@ import (
 	"slices"
 	"testing"
 
-	"isthmus.dev/isthmus/internal/boundary"
+	"isthmus.dev/isthmus/mesh"
 )
 
 func TestMeshClustersWidenOnlyLocalPrincipals(t *testing.T) {
 	p := Principals{Federation: "f.test", Domain: "east.f.test", Mesh: &Mesh{}}
-	p.Mesh.Localities.Boundaries = &boundary.Mesh{Clusters: []string{"*", "east", "west"}}
+	p.Mesh.Localities.Boundaries = &mesh.MeshBoundary{Clusters: []string{"*", "east", "west"}}
 	const path, west = "/ns/shop/sa/web", "west.f.test"
 	for id, want := range map[Identity][]Identity{
 		{Path: path}:                        {{Domain: west, Path: path}},

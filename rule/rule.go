@@ -20,8 +20,6 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
-	"isthmus.dev/isthmus/internal/boundary"
-	"isthmus.dev/isthmus/internal/spill"
 	"isthmus.dev/isthmus/mesh"
 	"isthmus.dev/isthmus/rule/resilience"
 )
@@ -272,9 +270,9 @@ type Policy struct {
 	// WideWindow requests the HTTP/2 window for long links, for every port and subset.
 	WideWindow bool `json:",omitzero"`
 	// Spill applies to every port and subset.
-	Spill spill.Settings `json:",omitzero"`
+	Spill Spill `json:",omitzero"`
 	// Boundary applies to every port and subset, and to the targets of the host's routes. It may be nil.
-	Boundary *boundary.Boundary `json:",omitempty"`
+	Boundary *mesh.Boundary `json:",omitempty"`
 	// Settings of all endpoints; subsets override them part by part.
 	Settings
 	Subsets []Subset

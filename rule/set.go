@@ -4,7 +4,6 @@ import (
 	"maps"
 	"slices"
 
-	"isthmus.dev/isthmus/internal/hostowners"
 	"isthmus.dev/isthmus/mesh"
 	"isthmus.dev/isthmus/rule/resilience"
 )
@@ -65,7 +64,7 @@ type Host struct {
 	// after its own.
 	Global bool
 	// HostOwners limits the third namespaces whose routes apply.
-	HostOwners hostowners.Table
+	HostOwners HostOwners
 	// Producers are the rules that came along with the exports of other clusters, in document order of the clusters.
 	Producers []*Producer
 	// Owner is the first of all exporters: its routes are the service's.

@@ -1,8 +1,7 @@
 package rule
 
 import (
-	"isthmus.dev/isthmus/internal/boundary"
-	"isthmus.dev/isthmus/internal/spill"
+	"isthmus.dev/isthmus/mesh"
 )
 
 // LocalityDefaults order the endpoints of hosts whose DestinationRule has no localityLbSetting.
@@ -12,9 +11,9 @@ type LocalityDefaults struct {
 	// SpreadZones is the platform's default: true on Kubernetes, where clients prefer their own zone only on request.
 	SpreadZones bool
 	// Spill applies to every host, unless its DestinationRule overrides it.
-	Spill spill.Settings `json:",omitzero"`
+	Spill Spill `json:",omitzero"`
 	// Boundaries is nil if MeshSettings sets none.
-	Boundaries *boundary.Mesh `json:",omitempty"`
+	Boundaries *mesh.MeshBoundary `json:",omitempty"`
 }
 
 // LocalityDefaults returns the mesh's defaults. m may be nil.

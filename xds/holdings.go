@@ -4,7 +4,7 @@ import (
 	"iter"
 	"maps"
 
-	"isthmus.dev/isthmus/internal/pmap"
+	"isthmus.dev/isthmus/internal/immutable"
 )
 
 // holdings are what a client has of one type, by name and version; an empty version is one that the client refused, so
@@ -20,7 +20,7 @@ type holdings struct {
 	large bool              // over had more entries than few
 }
 
-// place is where in sets a walk is that goes from part to part and in each of them from leaf to leaf ([pmap.Place]).
+// place is where in sets a walk is that goes from part to part and in each of them from leaf to leaf ([immutable.Place]).
 type place struct {
 	part int
 	at   uint64
@@ -43,7 +43,7 @@ func newHoldings(versions map[string]string) *holdings {
 // has gives what base says of a name that the client has as base has it.
 func (h *holdings) has(name string) (version string, ok bool) {
 	r, part := h.base.find(name)
-	if r == nil || r.Body == nil || h.loading() && !(place{part, pmap.Place(name)}).before(h.reach) {
+	if r == nil || r.Body == nil || h.loading() && !(place{part, immutable.Place(name)}).before(h.reach) {
 		return "", false
 	}
 	return r.Version, true
@@ -114,7 +114,7 @@ func (h *holdings) ahead(name string) bool {
 		return false
 	}
 	r, part := h.base.find(name)
-	return r != nil && r.Body != nil && !(place{part, pmap.Place(name)}).before(h.reach)
+	return r != nil && r.Body != nil && !(place{part, immutable.Place(name)}).before(h.reach)
 }
 
 // advance moves reach over the next piece that has anything, and gives what is in it. The client has it no more than
@@ -141,7 +141,7 @@ func (h *holdings) next(due []*Resource) []*Resource {
 			break
 		}
 		of, end := h.base[at.part].all().Leaf(at.at)
-		if h.reach.at = end; end == pmap.End {
+		if h.reach.at = end; end == immutable.End {
 			h.reach = place{part: at.part + 1}
 		}
 		for name, r := range of {

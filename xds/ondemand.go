@@ -1,13 +1,13 @@
 package xds
 
-// OnDemandType is the type URL of workload.OnDemand. An agent that can load hosts on demand requests it before any other type,
+// OnDemandType is the type URL of workloadpb.OnDemand. An agent that can load hosts on demand requests it before any other type,
 // and subscribes to a host or an address to load it. The type is not among [Types], because other clients do not use it.
 //
 // Its responses wait for no other type, so that the agent can answer a DNS query while Envoy is busy. It is the last type all the
 // same, so the agent learns of a removal first, and can subscribe again before Envoy loses the listeners.
 const OnDemandType = "type.googleapis.com/isthmus.workload.v1.OnDemand"
 
-// OnDemandIndex is the name of the resource with the workload.OnDemandIndex. No host has this name.
+// OnDemandIndex is the name of the resource with the workloadpb.OnDemandIndex. No host has this name.
 const OnDemandIndex = "/index"
 
 // The resources that carry a connection to an address without a listener through the agent. Each has the address of a Unix socket

@@ -6,12 +6,12 @@ import (
 	"encoding/hex"
 	"slices"
 
-	"isthmus.dev/isthmus/internal/pmap"
+	"isthmus.dev/isthmus/internal/immutable"
 )
 
 // set holds the resources of one type. One without a Body stands for none: it hides what a part below has of that name.
 type set struct {
-	of     pmap.Map[string, Resource]
+	of     immutable.Map[string, Resource]
 	sum    checksum
 	hidden int // of those in it, how many stand for none
 }
@@ -130,9 +130,9 @@ func (s sets) at(i int) *set {
 	return nil
 }
 
-func (s *set) all() pmap.Map[string, Resource] {
+func (s *set) all() immutable.Map[string, Resource] {
 	if s == nil {
-		return pmap.Map[string, Resource]{}
+		return immutable.Map[string, Resource]{}
 	}
 	return s.of
 }
@@ -153,7 +153,7 @@ func diff(old, new sets) (changed, removed []string) {
 		if old.at(i) == new.at(i) {
 			continue
 		}
-		for name := range pmap.Diff(old.at(i).all(), new.at(i).all()) {
+		for name := range immutable.Diff(old.at(i).all(), new.at(i).all()) {
 			if seen[name] {
 				continue
 			}

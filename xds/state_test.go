@@ -10,7 +10,7 @@ import (
 	"google.golang.org/protobuf/types/known/wrapperspb"
 	"pgregory.net/rapid"
 
-	"isthmus.dev/isthmus/internal/pmap"
+	"isthmus.dev/isthmus/internal/immutable"
 )
 
 // res makes a resource of any type; equal content has equal versions.
@@ -115,7 +115,7 @@ func TestStateShares(t *testing.T) {
 		t.Error("equal content was copied")
 	}
 	b := a.Apply(ClusterType, []Resource{res(ClusterType, "c7", "2")}, nil)
-	if got := slices.Collect(pmap.Diff(a.at(0, ClusterType).of, b.at(0, ClusterType).of)); !slices.Equal(got, []string{"c7"}) {
+	if got := slices.Collect(immutable.Diff(a.at(0, ClusterType).of, b.at(0, ClusterType).of)); !slices.Equal(got, []string{"c7"}) {
 		t.Errorf("a change of one resource is a change of %v", got)
 	}
 	if types := b.Types(); !slices.Equal(types, []string{ClusterType}) {

@@ -63,6 +63,6 @@ jobs:
       - name: Run the page, which starts, repeats and removes the trial
         shell: bash
         run: |
-          script=$(go run ./internal/manual/script kubernetes docs/kind.md)
+          script=$(go run ./test/kit/manual/script kubernetes docs/kind.md)
           bash -c "run_pages() { :; }; $script" docs/kind.md
           test -z "$(kind get clusters)"

@@ -18,12 +18,12 @@ import (
 	"github.com/coreos/go-systemd/v22/daemon"
 	"github.com/spf13/cobra"
 
-	"isthmus.dev/isthmus/controlplane/app"
+	"isthmus.dev/isthmus/controlplane"
 	"isthmus.dev/isthmus/controlplane/inject"
+	"isthmus.dev/isthmus/federation/streams/peering"
 	"isthmus.dev/isthmus/internal/hint"
-	"isthmus.dev/isthmus/internal/levels"
-	"isthmus.dev/isthmus/internal/peering"
-	"isthmus.dev/isthmus/internal/unitconf"
+	"isthmus.dev/isthmus/internal/loglevel"
+	"isthmus.dev/isthmus/internal/textfile"
 	"isthmus.dev/isthmus/internal/version"
 )
 
@@ -37,7 +37,7 @@ func main() {
 	}
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	defer stop()
-	err := unitconf.Check()
+	err := textfile.CheckUnitSettings()
 	if err == nil {
 		err = command().ExecuteContext(ctx)
 	}
@@ -51,8 +51,8 @@ func main() {
 }
 
 func command() *cobra.Command {
-	var config app.Config
-	kubernetes, requireAdmin, inside := false, true, app.Kubernetes{
+	var config controlplane.Config
+	kubernetes, requireAdmin, inside := false, true, controlplane.Kubernetes{
 		Service: "isthmus-controlplane", Webhook: "isthmus-webhook", WebhookListen: ":15017", Sidecar: inject.Config{ControlPlane: inject.ControlPlane},
 	}
 	level := slog.LevelInfo
@@ -75,10 +75,10 @@ Unless GOMEMLIMIT is set, the Go runtime's soft memory limit is 90% of the cgrou
 				inside.WaiveAdminPermission = !requireAdmin
 				config.Kubernetes, config.Listen = &inside, cmp.Or(config.Listen, ":15012")
 			}
-			config.Log = levels.New(os.Stderr, level).Logger("controlplane")
+			config.Log = loglevel.New(os.Stderr, level).Logger("controlplane")
 			limitMemory(cmd.Context(), memlimit.FromCgroup, config.Log)
 			config.Ready = func() { notifySystemd(config.Log) }
-			return app.Run(cmd.Context(), config)
+			return controlplane.Run(cmd.Context(), config)
 		},
 	}
 	cmd.AddCommand(provisionerCommand())
@@ -137,13 +137,13 @@ func notifySystemd(log *slog.Logger) {
 	}
 }
 
-func readEnvironment(config *app.Config) (err error) {
+func readEnvironment(config *controlplane.Config) (err error) {
 	config.OTLP = config.OTLP.FromEnvironment(os.Getenv)
 	config.SparseAbove, err = peering.ParseSparse(os.Getenv(peering.SparseEnv))
 	return err
 }
 
-func addEtcdFlags(cmd *cobra.Command, config *app.Config) {
+func addEtcdFlags(cmd *cobra.Command, config *controlplane.Config) {
 	f := cmd.Flags()
 	f.StringSliceVar(&config.Etcd.Endpoints, "etcd-endpoints", nil, "https://HOST:PORT of an external etcd (default: an embedded etcd in --dir)")
 	f.StringVar(&config.Etcd.Cert, "etcd-cert", "", "client certificate for --etcd-endpoints, PEM")

@@ -6,13 +6,13 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"isthmus.dev/isthmus/controlplane/app"
-	"isthmus.dev/isthmus/internal/levels"
+	"isthmus.dev/isthmus/controlplane"
+	"isthmus.dev/isthmus/internal/loglevel"
 )
 
 func provisionerCommand() *cobra.Command {
 	var (
-		provisioner app.Provisioner
+		provisioner controlplane.Provisioner
 		level       slog.Level
 	)
 	cmd := &cobra.Command{
@@ -23,7 +23,7 @@ its listeners name. The Helm chart runs it under a service account of its own. I
 		Example: "  isthmus-controlplane provisioner --namespaces ingress,certificates",
 		Args:    cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			return provisioner.Run(cmd.Context(), levels.New(os.Stderr, level).Logger("controlplane"))
+			return provisioner.Run(cmd.Context(), loglevel.New(os.Stderr, level).Logger("controlplane"))
 		},
 	}
 	f := cmd.Flags()

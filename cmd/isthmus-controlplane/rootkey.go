@@ -3,7 +3,7 @@ package main
 import (
 	"github.com/spf13/pflag"
 
-	"isthmus.dev/isthmus/internal/rootkey"
+	"isthmus.dev/isthmus/trust/rootkey"
 )
 
 func addRootKeyFlags(f *pflag.FlagSet, o *rootkey.Options) {

@@ -9,7 +9,6 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"isthmus.dev/isthmus/cmd/isthmus-proxy/internal/canary"
 	"isthmus.dev/isthmus/proxy/redirect"
 )
 
@@ -28,9 +27,9 @@ func canaryCommand() *cobra.Command {
 			defer cancel()
 			var result string
 			if name != "" {
-				result, err = canary.Resolve(ctx, net.DefaultResolver.LookupHost, name, expected)
+				result, err = resolveCanary(ctx, net.DefaultResolver.LookupHost, name, expected)
 			} else {
-				result, err = canary.Run(ctx, target, redirect.DefaultOutboundPort)
+				result, err = runCanary(ctx, target, redirect.DefaultOutboundPort)
 			}
 			if err != nil {
 				return err

@@ -7,12 +7,12 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"isthmus.dev/isthmus/cmd/isthmus-proxy/internal/cni"
 	"isthmus.dev/isthmus/internal/hint"
 	"isthmus.dev/isthmus/mesh"
-	"isthmus.dev/isthmus/proxy/agent"
+	"isthmus.dev/isthmus/proxy"
 	"isthmus.dev/isthmus/proxy/dns"
 	"isthmus.dev/isthmus/proxy/redirect"
+	"isthmus.dev/isthmus/proxy/redirect/cni"
 )
 
 // probesEnv has the application's probes, as injection writes them.
@@ -23,9 +23,9 @@ const resolvConf = "/etc/resolv.conf"
 
 // inPod is what is different in a pod of Kubernetes.
 func (o *options) inPod() (err error) {
-	o.redirect, o.agent.Projected, o.agent.Kubelet = false, o.kubernetes, fmt.Sprintf(":%d", agent.KubeletPort)
+	o.redirect, o.agent.Projected, o.agent.Kubelet = false, o.kubernetes, fmt.Sprintf(":%d", proxy.KubeletPort)
 	o.agent.Probe = mesh.Probe{Kind: mesh.ProbeNone} // the kubelet asks
-	if o.agent.Probes, err = agent.ParseProbes(os.Getenv(probesEnv)); err != nil {
+	if o.agent.Probes, err = proxy.ParseProbes(os.Getenv(probesEnv)); err != nil {
 		return fmt.Errorf("%s: %w", probesEnv, err)
 	}
 	if len(o.upstreams) == 0 && resolvesNames(o.agent.Kind) {

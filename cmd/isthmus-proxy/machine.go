@@ -21,14 +21,14 @@ import (
 	"github.com/spf13/pflag"
 	"golang.org/x/sync/errgroup"
 
-	"isthmus.dev/isthmus/cmd/internal/capture"
-	"isthmus.dev/isthmus/cmd/internal/machine"
-	"isthmus.dev/isthmus/cmd/internal/sidecar"
 	"isthmus.dev/isthmus/internal/backoff"
 	"isthmus.dev/isthmus/internal/hint"
-	"isthmus.dev/isthmus/internal/levels"
+	"isthmus.dev/isthmus/internal/loglevel"
 	"isthmus.dev/isthmus/mesh"
 	"isthmus.dev/isthmus/proxy/dns"
+	"isthmus.dev/isthmus/proxy/machine"
+	"isthmus.dev/isthmus/proxy/machine/capture"
+	"isthmus.dev/isthmus/proxy/machine/sidecarfile"
 )
 
 // flagsWithConfig are the flags that a sidecar's file does not determine.
@@ -47,7 +47,7 @@ func (o *options) readConfig(flags *pflag.FlagSet) (err error) {
 	if err != nil {
 		return err
 	}
-	settings, err := openSettings(o.config, levels.New(os.Stderr, o.level).Logger("agent"))
+	settings, err := openSettings(o.config, loglevel.New(os.Stderr, o.level).Logger("agent"))
 	if err != nil {
 		return err
 	}
@@ -77,8 +77,8 @@ func (o *options) readConfig(flags *pflag.FlagSet) (err error) {
 }
 
 // openSettings reads a sidecar's file, or else its last valid copy.
-func openSettings(path string, log *slog.Logger) (sidecar.Settings, error) {
-	s, err := sidecar.Open(path)
+func openSettings(path string, log *slog.Logger) (sidecarfile.Settings, error) {
+	s, err := sidecarfile.Open(path)
 	if s.Broken != nil {
 		log.Error("the sidecar's file is broken; using its last valid settings", "err", s.Broken, "hint", hint.Of(s.Broken))
 	}
@@ -132,13 +132,13 @@ installs the rules of the last valid one.`,
 				return &usageError{errors.New(`required flag "config" not set`)}
 			}
 			if remove { // works with a damaged file too
-				name, err := sidecar.NameOf(path)
+				name, err := sidecarfile.NameOf(path)
 				if err != nil {
 					return err
 				}
 				return capture.Remove(name)
 			}
-			log := levels.New(os.Stderr, slog.LevelInfo).Logger("agent")
+			log := loglevel.New(os.Stderr, slog.LevelInfo).Logger("agent")
 			settings, err := openSettings(path, log)
 			if err != nil {
 				return err

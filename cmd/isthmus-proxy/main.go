@@ -20,20 +20,20 @@ import (
 	"github.com/spf13/cobra"
 	"golang.org/x/sync/errgroup"
 
-	"isthmus.dev/isthmus/cmd/internal/sidecar"
-	"isthmus.dev/isthmus/cmd/isthmus-proxy/internal/cni"
+	"isthmus.dev/isthmus/api/rpc/transport"
 	"isthmus.dev/isthmus/internal/hint"
-	"isthmus.dev/isthmus/internal/ipstack"
-	"isthmus.dev/isthmus/internal/levels"
-	"isthmus.dev/isthmus/internal/locate"
-	"isthmus.dev/isthmus/internal/transport"
-	"isthmus.dev/isthmus/internal/unitconf"
+	"isthmus.dev/isthmus/internal/loglevel"
+	"isthmus.dev/isthmus/internal/textfile"
 	"isthmus.dev/isthmus/internal/version"
 	"isthmus.dev/isthmus/mesh"
-	"isthmus.dev/isthmus/proxy/agent"
-	"isthmus.dev/isthmus/proxy/bootstrap"
+	"isthmus.dev/isthmus/mesh/ipstack"
+	"isthmus.dev/isthmus/proxy"
 	"isthmus.dev/isthmus/proxy/dns"
+	"isthmus.dev/isthmus/proxy/envoy/bootstrap"
+	"isthmus.dev/isthmus/proxy/envoy/locate"
+	"isthmus.dev/isthmus/proxy/machine/sidecarfile"
 	"isthmus.dev/isthmus/proxy/redirect"
+	"isthmus.dev/isthmus/proxy/redirect/cni"
 )
 
 // maxToken bounds what is read from the token's descriptor, in bytes.
@@ -46,7 +46,7 @@ func main() {
 	}
 	replaceBufferPool()
 	disableHugePages()
-	err := unitconf.Check()
+	err := textfile.CheckUnitSettings()
 	if err == nil {
 		err = command().Execute()
 	}
@@ -70,7 +70,7 @@ func (e *usageError) Unwrap() error { return e.error }
 
 // options are what the command line says.
 type options struct {
-	agent     agent.Config
+	agent     proxy.Config
 	probe     string
 	tokenFD   int
 	address   string // of the control plane
@@ -111,7 +111,7 @@ func command() *cobra.Command {
 }
 
 func role(kind mesh.ProxyKind, short string) *cobra.Command {
-	o := options{agent: agent.Config{Kind: kind}}
+	o := options{agent: proxy.Config{Kind: kind}}
 	cmd := &cobra.Command{
 		Use:     string(kind) + " --run DIR --dir DIR --name INSTANCE [--control-plane ADDRESS]",
 		Short:   short,
@@ -135,13 +135,13 @@ func role(kind mesh.ProxyKind, short string) *cobra.Command {
 	f.StringVar(&o.agent.Zone, "zone", "", "zone of the instance")
 	listen := "" // a gateway may stand where other clusters reach it
 	if kind == mesh.Sidecar {
-		listen = fmt.Sprintf(":%d", agent.MetricsPort)
+		listen = fmt.Sprintf(":%d", proxy.MetricsPort)
 	}
 	f.StringVar(&o.agent.Metrics, "metrics", listen, "IP:PORT that serves /metrics, without authentication; empty disables it")
 	f.IntVar(&o.agent.Concurrency, "concurrency", 0,
 		fmt.Sprintf("number of Envoy worker threads; 0 means 1 (default: the cgroup's CPU limit rounded up, or %d without a limit, and at most the number of CPUs)", workersWithoutLimit(kind)))
 	f.StringVar(&o.agent.EnvoyLogLevel, "envoy-log-level", "", "Envoy's log level: trace, debug, info, warning, error, critical or off (default warning)")
-	f.DurationVar(&o.agent.Drain, "drain", agent.DefaultDrain, "how long a graceful shutdown waits for requests in flight and open TCP connections")
+	f.DurationVar(&o.agent.Drain, "drain", proxy.DefaultDrain, "how long a graceful shutdown waits for requests in flight and open TCP connections")
 	f.IntVar(&o.tokenFD, "token-fd", -1, "file descriptor to read the identity token from (default: an east-west gateway registers with the control plane in --run; other proxies reuse the identity in --dir)")
 	f.TextVar(&o.level, "log-level", slog.LevelInfo, "log level: debug, info, warn, error; change it at run time with 'isthmus proxy log'")
 	for _, name := range []string{"run", "dir"} {
@@ -176,7 +176,7 @@ func role(kind mesh.ProxyKind, short string) *cobra.Command {
 func resolvesNames(kind mesh.ProxyKind) bool { return kind == mesh.Sidecar || kind == mesh.Ingress }
 
 func run(o options) error {
-	log := levels.New(os.Stderr, o.level).Logger("agent")
+	log := loglevel.New(os.Stderr, o.level).Logger("agent")
 	o.agent.Log = log
 	if err := o.complete(); err != nil {
 		return err
@@ -231,7 +231,7 @@ func run(o options) error {
 			}
 		}
 	}
-	proxy, err := agent.New(o.agent)
+	proxy, err := proxy.New(o.agent)
 	if err != nil {
 		return err
 	}
@@ -253,7 +253,7 @@ func run(o options) error {
 }
 
 // stopOnSignal stops the proxy gracefully at the first signal, and calls exit at the second.
-func (o *options) stopOnSignal(ctx context.Context, signals <-chan os.Signal, proxy *agent.Agent, exit func()) {
+func (o *options) stopOnSignal(ctx context.Context, signals <-chan os.Signal, proxy *proxy.Agent, exit func()) {
 	for stopping := false; ; stopping = true {
 		select {
 		case <-ctx.Done():
@@ -296,7 +296,7 @@ func (o *options) complete() error {
 		return err
 	}
 	if o.registration.machine && o.agent.Kind == mesh.Ingress {
-		o.agent.PortOffset = sidecar.IngressOffset
+		o.agent.PortOffset = sidecarfile.IngressOffset
 	}
 	if o.agent.ControlPlane, err = o.controlPlane(); err != nil {
 		return err
@@ -363,7 +363,7 @@ func (o *options) controlPlane() (transport.Address, error) {
 func (o *options) nameServer(address string) (*dns.Server, error) {
 	usual := netip.MustParseAddrPort(address)
 	address = netip.AddrPortFrom(usual.Addr(), usual.Port()+o.agent.PortOffset).String()
-	config := dns.Config{Address: address, Namespace: o.agent.Namespace, Kubernetes: o.kubernetes != "", Log: levels.Of(o.agent.Log, "agent_dns")}
+	config := dns.Config{Address: address, Namespace: o.agent.Namespace, Kubernetes: o.kubernetes != "", Log: loglevel.Of(o.agent.Log, "agent_dns")}
 	config.NoLoopback = usual.String() == mesh.ResolverAddress // or a route could lead Envoy to its own loopback interface
 	if !config.NoLoopback {
 		config.IPStack = o.agent.IPStack

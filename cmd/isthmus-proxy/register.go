@@ -12,11 +12,11 @@ import (
 
 	"github.com/spf13/pflag"
 
-	"isthmus.dev/isthmus/api/admin"
-	"isthmus.dev/isthmus/cmd/internal/machine"
+	"isthmus.dev/isthmus/api/adminpb"
 	"isthmus.dev/isthmus/internal/hint"
 	"isthmus.dev/isthmus/mesh"
-	"isthmus.dev/isthmus/proxy/bootstrap"
+	"isthmus.dev/isthmus/proxy/envoy/bootstrap"
+	"isthmus.dev/isthmus/proxy/machine"
 )
 
 // registration is how a proxy outside Kubernetes registers its workload and so gets its identity.
@@ -141,9 +141,9 @@ func (o *options) registrar() (machine.Registrar, error) {
 }
 
 // workload returns the request that the flags describe.
-func (o *options) workload(registrar machine.Registrar) (*admin.RegisterWorkloadRequest, error) {
+func (o *options) workload(registrar machine.Registrar) (*adminpb.RegisterWorkloadRequest, error) {
 	r := &o.registration
-	w := &admin.RegisterWorkloadRequest{
+	w := &adminpb.RegisterWorkloadRequest{
 		Kind: string(o.agent.Kind), Namespace: o.agent.Namespace, Name: o.agent.Instance, ServiceAccount: r.account, Address: r.address, Zone: o.agent.Zone,
 		Service: r.service, Export: r.export, Labels: map[string]string{},
 	}
@@ -165,7 +165,7 @@ func (o *options) workload(registrar machine.Registrar) (*admin.RegisterWorkload
 		if err != nil || number == 0 {
 			return nil, &usageError{fmt.Errorf("--port %q: want NAME:PORT[:http|grpc|tcp], for example http:8000", text)}
 		}
-		w.Ports = append(w.Ports, &admin.WorkloadPort{Name: name, Number: uint32(number), Protocol: protocol})
+		w.Ports = append(w.Ports, &adminpb.WorkloadPort{Name: name, Number: uint32(number), Protocol: protocol})
 	}
 	return w, nil
 }

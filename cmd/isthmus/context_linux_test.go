@@ -10,8 +10,8 @@ import (
 	"strings"
 	"testing"
 
-	"isthmus.dev/isthmus/cmd/isthmus/internal/kubelist"
-	"isthmus.dev/isthmus/cmd/isthmus/internal/root"
+	"isthmus.dev/isthmus/cli"
+	"isthmus.dev/isthmus/cli/kubelist"
 	"isthmus.dev/isthmus/discovery/kube"
 	"isthmus.dev/isthmus/internal/exit"
 )
@@ -34,7 +34,7 @@ func typed(t *testing.T, line string) (output string, code int) {
 	config.In = strings.NewReader("{apiVersion: v1, kind: Pod, metadata: {name: p}, spec: {containers: [{name: c, image: i}]}}")
 	config.Out, config.Err, config.Env = &out, &out, func(string) string { return "" }
 	config.Locate, config.DefaultSocket = nil, filepath.Join(t.TempDir(), "none")
-	code = root.Run(t.Context(), config, strings.Fields(line))
+	code = cli.Run(t.Context(), config, strings.Fields(line))
 	return out.String(), code
 }
 

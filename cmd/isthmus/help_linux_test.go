@@ -9,8 +9,8 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
-	"isthmus.dev/isthmus/cmd/isthmus/internal/root"
-	"isthmus.dev/isthmus/internal/cli"
+	"isthmus.dev/isthmus/cli"
+	"isthmus.dev/isthmus/cli/command"
 )
 
 // commandTree returns the root command exactly as the binary builds it.
@@ -20,11 +20,11 @@ func commandTree(t *testing.T) *cobra.Command {
 	config.Out, config.Err = io.Discard, io.Discard
 	var child *cobra.Command
 	build := config.Commands[0]
-	config.Commands[0] = func(g *cli.Globals) *cobra.Command {
+	config.Commands[0] = func(g *command.Globals) *cobra.Command {
 		child = build(g)
 		return child
 	}
-	if code := root.Run(t.Context(), config, []string{"--help"}); code != 0 {
+	if code := cli.Run(t.Context(), config, []string{"--help"}); code != 0 {
 		t.Fatalf("isthmus --help: exit code %d", code)
 	}
 	return child.Root()
@@ -71,7 +71,7 @@ func TestEveryCommandHasHelpAndExample(t *testing.T) {
 func TestEveryCommandIsInAGroup(t *testing.T) {
 	for _, c := range commandTree(t).Commands() {
 		if c.IsAvailableCommand() && c.GroupID == "" && c.Name() != "completion" && c.Name() != "version" {
-			t.Errorf("add %s to a group in internal/root/help.go", c.CommandPath())
+			t.Errorf("add %s to a group in cli/help.go", c.CommandPath())
 		}
 	}
 }

@@ -7,17 +7,16 @@ import (
 	"strings"
 	"testing"
 
-	"isthmus.dev/isthmus/cmd/isthmus/internal/client"
+	"isthmus.dev/isthmus/cli/command"
 	"isthmus.dev/isthmus/config"
-	"isthmus.dev/isthmus/internal/cli"
-	"isthmus.dev/isthmus/internal/istioinstall"
+	"isthmus.dev/isthmus/config/istio"
 	"isthmus.dev/isthmus/mesh"
 )
 
 type object = map[string]any
 
 // readIstio reads an API server that has a response or a status code for each path.
-func readIstio(t *testing.T, answers map[string]any, namespaces ...string) istioinstall.Configuration {
+func readIstio(t *testing.T, answers map[string]any, namespaces ...string) istio.Configuration {
 	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		w.Header().Set("Content-Type", "application/json")
 		switch answer := answers[r.URL.Path].(type) {
@@ -31,11 +30,11 @@ func readIstio(t *testing.T, answers map[string]any, namespaces ...string) istio
 	}))
 	defer server.Close()
 	useContext(t, server.URL)
-	platform, err := cliConfig().Platform(cli.Kubernetes{Context: "mine"})
+	platform, err := cliConfig().Platform(command.Kubernetes{Context: "mine"})
 	if err != nil {
 		t.Fatal(err)
 	}
-	return platform.(client.IstioReader).IstioConfiguration(t.Context(), namespaces)
+	return platform.(command.IstioReader).IstioConfiguration(t.Context(), namespaces)
 }
 
 func TestIstioConfigurationIsReadOnlyInIstiosNamespace(t *testing.T) {
@@ -50,7 +49,7 @@ func TestIstioConfigurationIsReadOnlyInIstiosNamespace(t *testing.T) {
 		}
 		answers[path] = object{"apiVersion": "meta.k8s.io/v1", "kind": "PartialObjectMetadataList", "items": items}
 	}
-	read := func() istioinstall.Configuration { return readIstio(t, answers) }
+	read := func() istio.Configuration { return readIstio(t, answers) }
 	list("/api/v1/configmaps", map[string]object{
 		"mesh/istio-canary": {"mesh": "a"}, "mesh/istio-leader": {}, "shop/web": {"mesh": "b"},
 		"mesh/istio-ca-root-cert": {"root-cert.pem": "current"}, "shop/istio-ca-root-cert": {"root-cert.pem": "stale"},

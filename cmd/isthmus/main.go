@@ -9,25 +9,24 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"isthmus.dev/isthmus/cmd/isthmus/internal/bugreport"
-	"isthmus.dev/isthmus/cmd/isthmus/internal/client"
-	"isthmus.dev/isthmus/cmd/isthmus/internal/kubelist"
-	"isthmus.dev/isthmus/cmd/isthmus/internal/migrate"
-	"isthmus.dev/isthmus/cmd/isthmus/internal/observe"
-	"isthmus.dev/isthmus/cmd/isthmus/internal/resource"
-	"isthmus.dev/isthmus/cmd/isthmus/internal/root"
+	"isthmus.dev/isthmus/cli"
+	"isthmus.dev/isthmus/cli/bugreport"
+	"isthmus.dev/isthmus/cli/command"
+	"isthmus.dev/isthmus/cli/dashboard"
+	"isthmus.dev/isthmus/cli/inject"
+	"isthmus.dev/isthmus/cli/kubelist"
+	"isthmus.dev/isthmus/cli/migrate"
+	"isthmus.dev/isthmus/cli/observe"
+	"isthmus.dev/isthmus/cli/resource"
 	"isthmus.dev/isthmus/controlplane/analyze"
-	"isthmus.dev/isthmus/controlplane/inject/manifest"
-	"isthmus.dev/isthmus/dashboard"
 	"isthmus.dev/isthmus/discovery/kube"
-	"isthmus.dev/isthmus/internal/cli"
 	"isthmus.dev/isthmus/mesh"
 )
 
 var (
-	_ client.Identifier   = kubelist.Client{}
-	_ client.IstioReader  = kubelist.Client{}
-	_ client.PolicyReader = kubelist.Client{}
+	_ command.Identifier   = kubelist.Client{}
+	_ command.IstioReader  = kubelist.Client{}
+	_ command.PolicyReader = kubelist.Client{}
 )
 
 func main() {
@@ -40,13 +39,13 @@ func run() int {
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	defer stop()
 	context.AfterFunc(ctx, stop)
-	return root.Run(ctx, cliConfig(), os.Args[1:])
+	return cli.Run(ctx, cliConfig(), os.Args[1:])
 }
 
 // cliConfig connects the command line to the process and to the commands of other packages.
-func cliConfig() root.Config {
-	return root.Config{
-		Config: cli.Config{
+func cliConfig() cli.Config {
+	return cli.Config{
+		Config: command.Config{
 			In: os.Stdin, Out: os.Stdout, Err: os.Stderr, Env: os.Getenv, Locate: demoAdminSocket, CurrentContext: kubelist.CurrentContext,
 			KubeconfigCluster: kubelist.ClusterOf,
 		},
@@ -54,17 +53,17 @@ func cliConfig() root.Config {
 			Analyze: analyze.Alone, Differences: analyze.Differences, Kubernetes: readCluster, Pods: kubelist.CompiledPods, Migration: readMigration,
 		},
 		BugReport: bugreport.Config{Kubernetes: kubelist.Raw, DemoLogs: demoLogs, Root: "/"},
-		Platform: func(at cli.Kubernetes) (client.Platform, error) {
+		Platform: func(at command.Kubernetes) (command.Platform, error) {
 			api, err := kube.Open(kube.Config{Kubeconfig: at.Kubeconfig, Context: at.Context})
 			return kubelist.Client{Client: api, At: at}, err
 		},
-		Commands: []func(*cli.Globals) *cobra.Command{
-			dashboardCommand, vizCommand, manifest.Command, manifest.UninjectCommand, workloadCommand, demoCommand,
+		Commands: []func(*command.Globals) *cobra.Command{
+			dashboardCommand, vizCommand, inject.Command, inject.UninjectCommand, workloadCommand, demoCommand,
 		},
 	}
 }
 
-func readMigration(ctx context.Context, from cli.Kubernetes, istioNamespaces []string, domain mesh.ClusterDomain) (migrate.Input, error) {
+func readMigration(ctx context.Context, from command.Kubernetes, istioNamespaces []string, domain mesh.ClusterDomain) (migrate.Input, error) {
 	api, err := kube.Open(kube.Config{Kubeconfig: from.Kubeconfig, Context: from.Context})
 	if err != nil {
 		return migrate.Input{}, err
@@ -73,7 +72,7 @@ func readMigration(ctx context.Context, from cli.Kubernetes, istioNamespaces []s
 }
 
 // readCluster reads a Kubernetes cluster for isthmus analyze.
-func readCluster(ctx context.Context, from cli.Kubernetes, namespace string, domain mesh.ClusterDomain) (*resource.Cluster, error) {
+func readCluster(ctx context.Context, from command.Kubernetes, namespace string, domain mesh.ClusterDomain) (*resource.Cluster, error) {
 	api, err := kube.Open(kube.Config{Kubeconfig: from.Kubeconfig, Context: from.Context})
 	if err != nil {
 		return nil, err
@@ -96,12 +95,12 @@ func readCluster(ctx context.Context, from cli.Kubernetes, namespace string, dom
 	return out, nil
 }
 
-func dashboardCommand(g *cli.Globals) *cobra.Command {
+func dashboardCommand(g *command.Globals) *cobra.Command {
 	c := dashboard.Command(g)
 	c.AddCommand(observe.Dashboards(g)...)
 	return c
 }
 
-func vizCommand(g *cli.Globals) *cobra.Command {
+func vizCommand(g *command.Globals) *cobra.Command {
 	return observe.Viz(g, dashboard.Command(g))
 }

@@ -59,7 +59,7 @@ func TestMessagesDoNotMentionMake(t *testing.T) {
 		t.Fatalf("the Makefile's targets were not found: %v", targets)
 	}
 	for _, p := range readPassages(t) {
-		forContributors := slices.ContainsFunc([]string{"hack/", "test/", "internal/promtest/", "internal/manual/"}, func(dir string) bool {
+		forContributors := slices.ContainsFunc([]string{"hack/", "test/", "test/kit/promtest/", "test/kit/manual/"}, func(dir string) bool {
 			return strings.HasPrefix(p.file, dir)
 		})
 		if path.Ext(p.file) == ".go" && !forContributors && runsMake.MatchString(p.text) {

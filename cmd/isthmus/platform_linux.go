@@ -3,12 +3,12 @@ package main
 import (
 	"github.com/spf13/cobra"
 
-	"isthmus.dev/isthmus/cmd/isthmus/internal/hostrun"
-	"isthmus.dev/isthmus/cmd/isthmus/internal/workloadcmd"
+	"isthmus.dev/isthmus/cli/command"
+	"isthmus.dev/isthmus/cli/workload"
 	"isthmus.dev/isthmus/demo"
 	"isthmus.dev/isthmus/demo/host"
 	"isthmus.dev/isthmus/demo/story"
-	"isthmus.dev/isthmus/internal/cli"
+	"isthmus.dev/isthmus/proxy/machine/hostrun"
 )
 
 // runHelper does not return in a process that a command has started as its helper.
@@ -29,6 +29,8 @@ func demoLogs(dir, cluster string) (map[string]string, error) {
 	return paths, err
 }
 
-func workloadCommand(g *cli.Globals) *cobra.Command { return workloadcmd.Command(g, demo.Place) }
+func workloadCommand(g *command.Globals) *cobra.Command { return workload.Command(g, demo.Place) }
 
-func demoCommand(*cli.Globals) *cobra.Command { return demo.Command(demo.Config{Story: story.Tell}) }
+func demoCommand(*command.Globals) *cobra.Command {
+	return demo.Command(demo.Config{Story: story.Tell})
+}

@@ -5,22 +5,21 @@ package main
 import (
 	"github.com/spf13/cobra"
 
-	"isthmus.dev/isthmus/cmd/isthmus/internal/linuxonly"
-	"isthmus.dev/isthmus/internal/cli"
+	"isthmus.dev/isthmus/cli/command"
 )
 
 func runHelper() {}
 
-func demoAdminSocket(_, cluster string) (string, error) { return "", linuxonly.DemoCluster(cluster) }
+func demoAdminSocket(_, cluster string) (string, error) { return "", command.DemoNeedsLinux(cluster) }
 
 func demoLogs(_, cluster string) (map[string]string, error) {
-	return nil, linuxonly.DemoCluster(cluster)
+	return nil, command.DemoNeedsLinux(cluster)
 }
 
-func workloadCommand(*cli.Globals) *cobra.Command {
-	return linuxonly.Command("workload", "Run an application with a sidecar")
+func workloadCommand(*command.Globals) *cobra.Command {
+	return command.LinuxOnly("workload", "Run an application with a sidecar")
 }
 
-func demoCommand(*cli.Globals) *cobra.Command {
-	return linuxonly.Command("demo", "Run a local multi-cluster demo")
+func demoCommand(*command.Globals) *cobra.Command {
+	return command.LinuxOnly("demo", "Run a local multi-cluster demo")
 }

@@ -12,7 +12,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"isthmus.dev/isthmus/internal/exit"
-	"isthmus.dev/isthmus/internal/golden"
+	"isthmus.dev/isthmus/test/kit/golden"
 )
 
 var exitCodes = []struct {

@@ -9,7 +9,7 @@ import (
 	"slices"
 	"strings"
 
-	"isthmus.dev/isthmus/api/admin"
+	"isthmus.dev/isthmus/api/adminpb"
 	"isthmus.dev/isthmus/config"
 	"isthmus.dev/isthmus/internal/hint"
 	"isthmus.dev/isthmus/mesh"
@@ -81,7 +81,7 @@ func matchesAll(match map[string]any) bool {
 }
 
 // apiRouteOf gives weights as percentages, because the API's are relative.
-func apiRouteOf(o *admin.Object) (Route, error) {
+func apiRouteOf(o *adminpb.Object) (Route, error) {
 	var object apiRoute
 	if err := json.Unmarshal(o.GetJson(), &object); err != nil {
 		return Route{}, fmt.Errorf("read %s: %w", Name(o), err)
@@ -115,7 +115,7 @@ func apiRouteOf(o *admin.Object) (Route, error) {
 }
 
 // weighBackends sets the weights of each rule that lists all the named backends. Its other backends get 0.
-func weighBackends(o *admin.Object, weights map[string]uint32) ([]byte, error) {
+func weighBackends(o *adminpb.Object, weights map[string]uint32) ([]byte, error) {
 	var object apiRoute
 	var root map[string]any
 	decoder := json.NewDecoder(bytes.NewReader(o.GetJson()))

@@ -14,7 +14,7 @@ import (
 	"github.com/rogpeppe/go-internal/diff"
 	"sigs.k8s.io/yaml"
 
-	"isthmus.dev/isthmus/api/admin"
+	"isthmus.dev/isthmus/api/adminpb"
 	"isthmus.dev/isthmus/config"
 	"isthmus.dev/isthmus/internal/hint"
 )
@@ -22,13 +22,13 @@ import (
 // Draft is what an object is to become.
 type Draft struct {
 	// Old is the object as it was read. The draft is applied only if it is still that.
-	Old *admin.Object
+	Old *adminpb.Object
 	// Next is the other text, JSON.
 	Next []byte
 }
 
 // Weigh gives subsets of a VirtualService other weights, see [config.Weigh], or the backends of a Gateway API route.
-func Weigh(old *admin.Object, weights map[string]uint32) (Draft, error) {
+func Weigh(old *adminpb.Object, weights map[string]uint32) (Draft, error) {
 	if config.IsRoute(old.GetKind()) {
 		next, err := weighBackends(old, weights)
 		return Draft{old, next}, err
@@ -39,10 +39,10 @@ func Weigh(old *admin.Object, weights map[string]uint32) (Draft, error) {
 
 // Back puts an earlier version of an object in the place of the present one: that before it, or the one whose number is to. versions has
 // the newest first. It also gives the number.
-func Back(versions []*admin.Object, to int64) (Draft, int64, error) {
+func Back(versions []*adminpb.Object, to int64) (Draft, int64, error) {
 	i := 1
 	if to != 0 {
-		i = slices.IndexFunc(versions, func(o *admin.Object) bool { return o.GetVersion() == to })
+		i = slices.IndexFunc(versions, func(o *adminpb.Object) bool { return o.GetVersion() == to })
 	}
 	if i < 0 || i >= len(versions) {
 		if len(versions) == 0 {
@@ -55,15 +55,15 @@ func Back(versions []*admin.Object, to int64) (Draft, int64, error) {
 }
 
 // Name is what findings and versions call an object: "Kind namespace/name".
-func Name(o *admin.Object) string {
+func Name(o *adminpb.Object) string {
 	return fmt.Sprintf("%s %s/%s", o.GetKind(), o.GetNamespace(), o.GetName())
 }
 
 // Request applies the draft, unless somebody has changed the object since it was read.
-func (d Draft) Request(dryRun bool) *admin.ApplyRequest {
+func (d Draft) Request(dryRun bool) *adminpb.ApplyRequest {
 	name := Name(d.Old)
-	return &admin.ApplyRequest{
-		Files: []*admin.File{{Name: name, Yaml: d.Next}}, DefaultNamespace: d.Old.GetNamespace(), Expect: map[string]int64{name: d.Old.GetVersion()}, DryRun: dryRun,
+	return &adminpb.ApplyRequest{
+		Files: []*adminpb.File{{Name: name, Yaml: d.Next}}, DefaultNamespace: d.Old.GetNamespace(), Expect: map[string]int64{name: d.Old.GetVersion()}, DryRun: dryRun,
 	}
 }
 
@@ -134,19 +134,19 @@ type Shift struct {
 }
 
 // PreviewOf compares what becomes of a call now with what would after [Draft.Change].
-func PreviewOf(now, then *admin.ExplainResponse) Preview {
+func PreviewOf(now, then *adminpb.ExplainResponse) Preview {
 	return Preview{now.GetFrom(), now.GetHost(), shifts(now, then)}
 }
 
 // Change is the draft as something that would be otherwise.
-func (d Draft) Change() *admin.ExplainChange {
-	return &admin.ExplainChange{Text: "file:" + d.Old.GetName(), Yaml: d.Next}
+func (d Draft) Change() *adminpb.ExplainChange {
+	return &adminpb.ExplainChange{Text: "file:" + d.Old.GetName(), Yaml: d.Next}
 }
 
 // shifts puts the shares of two answers beside each other: those of now first, in their order.
-func shifts(now, then *admin.ExplainResponse) []Shift {
+func shifts(now, then *adminpb.ExplainResponse) []Shift {
 	out := []Shift{}
-	for i, answer := range []*admin.ExplainResponse{now, then} {
+	for i, answer := range []*adminpb.ExplainResponse{now, then} {
 		for _, s := range answer.GetShares() {
 			subset := s.GetSubset()
 			if service := firstLabel(s.GetHost()); subset == "" && service != firstLabel(answer.GetHost()) {
@@ -174,7 +174,7 @@ func firstLabel(host string) string {
 }
 
 // AnyCaller is a workload of the namespace, or of another if it has none.
-func AnyCaller(proxies *admin.ProxyStatusResponse, namespace string) (string, error) {
+func AnyCaller(proxies *adminpb.ProxyStatusResponse, namespace string) (string, error) {
 	found := ""
 	for _, p := range proxies.GetProxies() {
 		if p.GetKind() != "sidecar" {

@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"strings"
 
-	"isthmus.dev/isthmus/api/admin"
+	"isthmus.dev/isthmus/api/adminpb"
 	"isthmus.dev/isthmus/config"
 	"isthmus.dev/isthmus/mesh"
 )
@@ -28,7 +28,7 @@ type Destination struct {
 }
 
 // RouteOf reads a VirtualService or a Gateway API route; of another kind of object it gives nothing.
-func RouteOf(o *admin.Object) (Route, error) {
+func RouteOf(o *adminpb.Object) (Route, error) {
 	if config.IsRoute(o.GetKind()) {
 		return apiRouteOf(o)
 	}
@@ -84,7 +84,7 @@ func FullHost(host, namespace string) string {
 }
 
 // SubsetsOf are the subsets that a DestinationRule defines, and for which host. One that cannot be read has none.
-func SubsetsOf(o *admin.Object) (host string, names []string) {
+func SubsetsOf(o *adminpb.Object) (host string, names []string) {
 	var object struct {
 		Spec struct {
 			Host    string

@@ -4,17 +4,17 @@ import (
 	"slices"
 	"testing"
 
-	"isthmus.dev/isthmus/api/admin"
+	"isthmus.dev/isthmus/api/adminpb"
 )
 
 func TestSplitBetweenServicesIsWeighedByTheirNames(t *testing.T) {
-	old := &admin.Object{Kind: "VirtualService", Json: []byte(`{"spec": {"hosts": ["pay"], "http": [{"route": [
+	old := &adminpb.Object{Kind: "VirtualService", Json: []byte(`{"spec": {"hosts": ["pay"], "http": [{"route": [
 		{"destination": {"host": "pay-primary"}, "weight": 100}, {"destination": {"host": "pay-canary.shop.svc.cluster.local"}}]}]}}`)}
 	d, err := Weigh(old, map[string]uint32{"pay-canary": 30})
 	if err != nil {
 		t.Fatal(err)
 	}
-	route, err := RouteOf(&admin.Object{Kind: old.Kind, Json: d.Next})
+	route, err := RouteOf(&adminpb.Object{Kind: old.Kind, Json: d.Next})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -28,8 +28,8 @@ func TestSplitBetweenServicesIsWeighedByTheirNames(t *testing.T) {
 }
 
 func TestPreviewSeparatesServices(t *testing.T) {
-	answer := func(canary float64) *admin.ExplainResponse {
-		return &admin.ExplainResponse{Host: "pay.shop.svc.clusterset.local", Shares: []*admin.ExplainShare{
+	answer := func(canary float64) *adminpb.ExplainResponse {
+		return &adminpb.ExplainResponse{Host: "pay.shop.svc.clusterset.local", Shares: []*adminpb.ExplainShare{
 			{Cluster: "west", Host: "pay.shop.svc.cluster.local", Predicted: 1 - canary},
 			{Cluster: "west", Host: "pay-canary.shop.svc.clusterset.local", Predicted: canary},
 		}}

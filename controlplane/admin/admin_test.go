@@ -19,15 +19,15 @@ import (
 	"google.golang.org/grpc/credentials/insecure"
 	"google.golang.org/grpc/status"
 
-	"isthmus.dev/isthmus/api/admin"
+	"isthmus.dev/isthmus/api/adminpb"
 	"isthmus.dev/isthmus/api/rpc/adminrpc"
+	"isthmus.dev/isthmus/api/rpc/rpcerror"
 	"isthmus.dev/isthmus/config"
 	"isthmus.dev/isthmus/controlplane/world"
 	"isthmus.dev/isthmus/discovery/etcd"
 	"isthmus.dev/isthmus/internal/hint"
-	"isthmus.dev/isthmus/internal/hint/wire"
-	"isthmus.dev/isthmus/internal/pmap"
-	"isthmus.dev/isthmus/internal/unixsocket"
+	"isthmus.dev/isthmus/internal/immutable"
+	"isthmus.dev/isthmus/internal/netlisten"
 	"isthmus.dev/isthmus/mesh"
 )
 
@@ -87,7 +87,7 @@ func newLab(t *testing.T) *lab {
 	l := &lab{store: etcd.NewStore(server.Client())}
 	l.snapshot.Store(member("shop"))
 	socket := filepath.Join(run, "admin.sock")
-	listener, err := unixsocket.Listen(socket)
+	listener, err := netlisten.Private(socket)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -102,7 +102,7 @@ func newLab(t *testing.T) *lab {
 			t.Errorf("Serve: %v", err)
 		}
 	})
-	options := append(wire.ClientOptions(), grpc.WithTransportCredentials(insecure.NewCredentials()))
+	options := append(rpcerror.ClientOptions(), grpc.WithTransportCredentials(insecure.NewCredentials()))
 	l.conn, err = grpc.NewClient("unix:"+socket, options...)
 	if err != nil {
 		t.Fatal(err)
@@ -126,9 +126,9 @@ kind: ServiceExport
 metadata: {name: ratings, namespace: %s}
 `
 
-func (l *lab) apply(t *testing.T, yaml string, change func(*admin.ApplyRequest)) (*admin.ApplyResponse, error) {
+func (l *lab) apply(t *testing.T, yaml string, change func(*adminpb.ApplyRequest)) (*adminpb.ApplyResponse, error) {
 	t.Helper()
-	request := &admin.ApplyRequest{Files: []*admin.File{{Name: "shop.yaml", Yaml: []byte(yaml)}}}
+	request := &adminpb.ApplyRequest{Files: []*adminpb.File{{Name: "shop.yaml", Yaml: []byte(yaml)}}}
 	if change != nil {
 		change(request)
 	}
@@ -137,7 +137,7 @@ func (l *lab) apply(t *testing.T, yaml string, change func(*admin.ApplyRequest))
 
 func TestApply(t *testing.T) {
 	l := newLab(t)
-	expect := func(why, yaml string, change func(*admin.ApplyRequest), want ...string) *admin.ApplyResponse {
+	expect := func(why, yaml string, change func(*adminpb.ApplyRequest), want ...string) *adminpb.ApplyResponse {
 		t.Helper()
 		response, err := l.apply(t, yaml, change)
 		if err != nil {
@@ -148,7 +148,7 @@ func TestApply(t *testing.T) {
 		}
 		return response
 	}
-	dry := expect("dry run", serviceYAML, func(r *admin.ApplyRequest) { r.DryRun = true }, created)
+	dry := expect("dry run", serviceYAML, func(r *adminpb.ApplyRequest) { r.DryRun = true }, created)
 	if _, revision, err := l.store.List(t.Context(), config.Query{}); dry.GetApplied() || err != nil || revision > 1 {
 		t.Errorf("a dry run wrote something: revision %d", revision)
 	}
@@ -162,19 +162,19 @@ func TestApply(t *testing.T) {
 		t.Errorf("an unchanged object went from version %d to %v", version, same.GetObjects())
 	}
 	changed := strings.Replace(serviceYAML, "8080", "8081", 1)
-	expect("with the right version", changed, func(r *admin.ApplyRequest) { r.Expect = map[string]int64{"Service shop/ratings": version} }, configured)
-	_, err := l.apply(t, serviceYAML, func(r *admin.ApplyRequest) { r.Expect = map[string]int64{"Service shop/ratings": version} })
+	expect("with the right version", changed, func(r *adminpb.ApplyRequest) { r.Expect = map[string]int64{"Service shop/ratings": version} }, configured)
+	_, err := l.apply(t, serviceYAML, func(r *adminpb.ApplyRequest) { r.Expect = map[string]int64{"Service shop/ratings": version} })
 	if status.Code(err) != codes.Aborted || hint.CodeOf(err) != "conflict" || hint.Of(err) == "" {
 		t.Errorf("with an old version: %v, code %q", err, hint.CodeOf(err))
 	}
-	if _, err := l.apply(t, serviceYAML, func(r *admin.ApplyRequest) { r.Expect = map[string]int64{"Service shop/other": 1} }); status.Code(err) != codes.InvalidArgument {
+	if _, err := l.apply(t, serviceYAML, func(r *adminpb.ApplyRequest) { r.Expect = map[string]int64{"Service shop/other": 1} }); status.Code(err) != codes.InvalidArgument {
 		t.Errorf("a version for an object that is not there: %v", err)
 	}
 	bad := expect("one bad document refuses all", strings.Replace(serviceYAML, "ratings,", "fresh,", 1)+"---\napiVersion: v1\nkind: Service\nmetadata: {name: typo, namespace: shop}\nspec: {prots: []}\n", nil)
 	if f := bad.GetFindings(); bad.GetApplied() || len(f) == 0 || f[0].GetFile() != "shop.yaml" || f[0].GetLine() < 7 {
 		t.Errorf("findings of the bad document: %v", f)
 	}
-	if _, err := l.config.Get(t.Context(), &admin.GetRequest{Kind: "Service", Namespace: "shop", Name: "fresh"}); hint.CodeOf(err) != "not_found" {
+	if _, err := l.config.Get(t.Context(), &adminpb.GetRequest{Kind: "Service", Namespace: "shop", Name: "fresh"}); hint.CodeOf(err) != "not_found" {
 		t.Errorf("a part of a refused apply was written: %v", err)
 	}
 	warned := expect("an export that is not granted is stored with a warning", fmt.Sprintf(exportYAML, "other"), nil, created)
@@ -194,18 +194,18 @@ func TestGetWatchDelete(t *testing.T) {
 		t.Fatal(err)
 	}
 	for _, kind := range []string{"Service", "services", "SVC"} {
-		got, err := l.config.Get(ctx, &admin.GetRequest{Kind: kind, AllNamespaces: true})
+		got, err := l.config.Get(ctx, &adminpb.GetRequest{Kind: kind, AllNamespaces: true})
 		if err != nil || len(got.GetObjects()) != 1 || !strings.Contains(string(got.GetObjects()[0].GetStatus()), `"Accepted"`) || got.GetObjects()[0].GetApiVersion() != "v1" {
 			t.Errorf("get %s: %v, %v", kind, got, err)
 		}
 	}
-	if got, err := l.config.Get(ctx, &admin.GetRequest{Kind: "svc"}); err != nil || len(got.GetObjects()) != 0 {
+	if got, err := l.config.Get(ctx, &adminpb.GetRequest{Kind: "svc"}); err != nil || len(got.GetObjects()) != 0 {
 		t.Errorf("get in namespace default: %v, %v", got, err)
 	}
-	if _, err := l.config.Get(ctx, &admin.GetRequest{Kind: "pod"}); hint.CodeOf(err) != "unknown_kind" {
+	if _, err := l.config.Get(ctx, &adminpb.GetRequest{Kind: "pod"}); hint.CodeOf(err) != "unknown_kind" {
 		t.Errorf("get pod: %v", err)
 	}
-	watch, err := l.config.Watch(ctx, &admin.WatchRequest{Kind: "svc", AllNamespaces: true})
+	watch, err := l.config.Watch(ctx, &adminpb.WatchRequest{Kind: "svc", AllNamespaces: true})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -221,14 +221,14 @@ func TestGetWatchDelete(t *testing.T) {
 	next()
 	next()
 	object := l.must(t, "ratings")
-	if _, err := l.config.Delete(ctx, &admin.DeleteRequest{Kind: "svc", Namespace: "shop", Name: "ratings", Version: object.GetVersion() + 1}); hint.CodeOf(err) != "conflict" {
+	if _, err := l.config.Delete(ctx, &adminpb.DeleteRequest{Kind: "svc", Namespace: "shop", Name: "ratings", Version: object.GetVersion() + 1}); hint.CodeOf(err) != "conflict" {
 		t.Errorf("delete of another version: %v", err)
 	}
-	if _, err := l.config.Delete(ctx, &admin.DeleteRequest{Kind: "svc", Namespace: "shop", Name: "ratings", Version: object.GetVersion()}); err != nil {
+	if _, err := l.config.Delete(ctx, &adminpb.DeleteRequest{Kind: "svc", Namespace: "shop", Name: "ratings", Version: object.GetVersion()}); err != nil {
 		t.Error(err)
 	}
 	next()
-	if _, err := l.config.Delete(ctx, &admin.DeleteRequest{Kind: "svc", Namespace: "shop", Name: "ratings"}); status.Code(err) != codes.NotFound || hint.Of(err) == "" {
+	if _, err := l.config.Delete(ctx, &adminpb.DeleteRequest{Kind: "svc", Namespace: "shop", Name: "ratings"}); status.Code(err) != codes.NotFound || hint.Of(err) == "" {
 		t.Errorf("delete twice: %v", err)
 	}
 	if diff := cmp.Diff([]string{"PUT ratings", "SYNCED ", "DELETE ratings"}, got); diff != "" {
@@ -236,9 +236,9 @@ func TestGetWatchDelete(t *testing.T) {
 	}
 }
 
-func (l *lab) must(t *testing.T, name string) *admin.Object {
+func (l *lab) must(t *testing.T, name string) *adminpb.Object {
 	t.Helper()
-	got, err := l.config.Get(t.Context(), &admin.GetRequest{Kind: "Service", Namespace: "shop", Name: name})
+	got, err := l.config.Get(t.Context(), &adminpb.GetRequest{Kind: "Service", Namespace: "shop", Name: name})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -248,10 +248,10 @@ func (l *lab) must(t *testing.T, name string) *admin.Object {
 func TestRegister(t *testing.T) {
 	l := newLab(t)
 	ctx := t.Context()
-	request := func(change func(*admin.RegisterWorkloadRequest)) *admin.RegisterWorkloadRequest {
-		r := &admin.RegisterWorkloadRequest{
+	request := func(change func(*adminpb.RegisterWorkloadRequest)) *adminpb.RegisterWorkloadRequest {
+		r := &adminpb.RegisterWorkloadRequest{
 			Kind: "sidecar", Namespace: "shop", Name: "ratings-1", ServiceAccount: "ratings", Address: "10.244.0.10", Zone: "eu-a",
-			Service: "ratings", Ports: []*admin.WorkloadPort{{Name: "main", Number: 8080, Protocol: "http"}}, Export: true,
+			Service: "ratings", Ports: []*adminpb.WorkloadPort{{Name: "main", Number: 8080, Protocol: "http"}}, Export: true,
 		}
 		if change != nil {
 			change(r)
@@ -279,31 +279,33 @@ func TestRegister(t *testing.T) {
 	if _, ok := value.(*mesh.Export); !ok {
 		t.Errorf("export %+v", value)
 	}
-	again, err := l.mesh.RegisterWorkload(ctx, &admin.RegisterWorkloadRequest{Namespace: "shop", Name: "ratings-1", TokenOnly: true})
+	again, err := l.mesh.RegisterWorkload(ctx, &adminpb.RegisterWorkloadRequest{Namespace: "shop", Name: "ratings-1", TokenOnly: true})
 	if err != nil || string(again.GetToken()) != "token" || l.workload.last() != "sidecar shop/ratings-1 ratings" {
 		t.Errorf("token only: %v, minted for %s", err, l.workload.last())
 	}
-	gateway := &admin.RegisterWorkloadRequest{Kind: "gateway", Namespace: mesh.SystemNamespace, Name: "gateway"}
+	gateway := &adminpb.RegisterWorkloadRequest{Kind: "gateway", Namespace: mesh.SystemNamespace, Name: "gateway"}
 	if _, err := l.mesh.RegisterWorkload(ctx, gateway); err != nil || l.workload.last() != "gateway isthmus-system/gateway gateway" {
 		t.Errorf("gateway: %v, minted for %s", err, l.workload.last())
 	}
 	alive, name := member("shop"), mesh.WorkloadName{Namespace: "shop", Name: "alive-1"}
-	alive.Workloads = pmap.From(map[mesh.WorkloadName]*mesh.Workload{name: {Name: name, Address: netip.MustParseAddr("10.244.0.99"), Ready: true}})
+	alive.Workloads = immutable.From(map[mesh.WorkloadName]*mesh.Workload{name: {Name: name, Address: netip.MustParseAddr("10.244.0.99"), Ready: true}})
 	l.snapshot.Store(alive)
 	refused := []struct {
 		why, code string
-		change    func(*admin.RegisterWorkloadRequest)
+		change    func(*adminpb.RegisterWorkloadRequest)
 	}{
-		{"an address that is none", "invalid", func(r *admin.RegisterWorkloadRequest) { r.Address = "here" }},
-		{"a sidecar among the gateways", "invalid", func(r *admin.RegisterWorkloadRequest) { r.Namespace = mesh.SystemNamespace }},
-		{"a name that is none", "invalid", func(r *admin.RegisterWorkloadRequest) { r.Name = "A/B" }},
-		{"an export without a grant", "not_granted", func(r *admin.RegisterWorkloadRequest) { r.Namespace = "other" }},
-		{"a new service without a port", "no_port", func(r *admin.RegisterWorkloadRequest) { r.Service, r.Ports, r.Export = "x", nil, false }},
-		{"an unknown protocol", "invalid", func(r *admin.RegisterWorkloadRequest) { r.Service, r.Ports[0].Protocol, r.Export = "y", "smtp!", false }},
-		{"another protocol than the service's", "service_conflict", func(r *admin.RegisterWorkloadRequest) { r.Ports[0].Protocol = "grpc" }},
-		{"a port that the service does not have", "service_conflict", func(r *admin.RegisterWorkloadRequest) { r.Ports[0].Number = 9999 }},
-		{"a name that is in use", "already_exists", func(r *admin.RegisterWorkloadRequest) { r.Name = "alive-1" }},
-		{"a token for a stranger", "not_found", func(r *admin.RegisterWorkloadRequest) { r.Name, r.TokenOnly = "stranger", true }},
+		{"an address that is none", "invalid", func(r *adminpb.RegisterWorkloadRequest) { r.Address = "here" }},
+		{"a sidecar among the gateways", "invalid", func(r *adminpb.RegisterWorkloadRequest) { r.Namespace = mesh.SystemNamespace }},
+		{"a name that is none", "invalid", func(r *adminpb.RegisterWorkloadRequest) { r.Name = "A/B" }},
+		{"an export without a grant", "not_granted", func(r *adminpb.RegisterWorkloadRequest) { r.Namespace = "other" }},
+		{"a new service without a port", "no_port", func(r *adminpb.RegisterWorkloadRequest) { r.Service, r.Ports, r.Export = "x", nil, false }},
+		{"an unknown protocol", "invalid", func(r *adminpb.RegisterWorkloadRequest) {
+			r.Service, r.Ports[0].Protocol, r.Export = "y", "smtp!", false
+		}},
+		{"another protocol than the service's", "service_conflict", func(r *adminpb.RegisterWorkloadRequest) { r.Ports[0].Protocol = "grpc" }},
+		{"a port that the service does not have", "service_conflict", func(r *adminpb.RegisterWorkloadRequest) { r.Ports[0].Number = 9999 }},
+		{"a name that is in use", "already_exists", func(r *adminpb.RegisterWorkloadRequest) { r.Name = "alive-1" }},
+		{"a token for a stranger", "not_found", func(r *adminpb.RegisterWorkloadRequest) { r.Name, r.TokenOnly = "stranger", true }},
 	}
 	for _, test := range refused {
 		if _, err := l.mesh.RegisterWorkload(ctx, request(test.change)); hint.CodeOf(err) != test.code {
@@ -311,7 +313,7 @@ func TestRegister(t *testing.T) {
 		}
 	}
 	for range 2 {
-		if _, err := l.mesh.DeregisterWorkload(ctx, &admin.DeregisterWorkloadRequest{Namespace: "shop", Name: "ratings-1"}); err != nil {
+		if _, err := l.mesh.DeregisterWorkload(ctx, &adminpb.DeregisterWorkloadRequest{Namespace: "shop", Name: "ratings-1"}); err != nil {
 			t.Error(err)
 		}
 	}
@@ -330,9 +332,9 @@ func TestRegisterTogether(t *testing.T) {
 	var group sync.WaitGroup
 	for i := range 8 {
 		group.Go(func() {
-			_, err := l.mesh.RegisterWorkload(t.Context(), &admin.RegisterWorkloadRequest{
+			_, err := l.mesh.RegisterWorkload(t.Context(), &adminpb.RegisterWorkloadRequest{
 				Namespace: "shop", Name: fmt.Sprintf("ratings-%d", i), Address: fmt.Sprintf("10.244.0.%d", i+1),
-				Service: "ratings", Ports: []*admin.WorkloadPort{{Number: 8080}}, Export: true,
+				Service: "ratings", Ports: []*adminpb.WorkloadPort{{Number: 8080}}, Export: true,
 			})
 			if err != nil {
 				t.Error(err)
@@ -348,8 +350,8 @@ func TestRegisterTogether(t *testing.T) {
 func TestExport(t *testing.T) {
 	l := newLab(t)
 	ctx := t.Context()
-	export := func(change func(*admin.ExportServiceRequest)) error {
-		r := &admin.ExportServiceRequest{Namespace: "shop", Name: "ratings", To: []string{"west", "north", "west"}}
+	export := func(change func(*adminpb.ExportServiceRequest)) error {
+		r := &adminpb.ExportServiceRequest{Namespace: "shop", Name: "ratings", To: []string{"west", "north", "west"}}
 		if change != nil {
 			change(r)
 		}
@@ -375,10 +377,10 @@ func TestExport(t *testing.T) {
 	}
 	for _, test := range []struct {
 		why, code string
-		change    func(*admin.ExportServiceRequest)
+		change    func(*adminpb.ExportServiceRequest)
 	}{
-		{"a namespace that is not granted", "not_granted", func(r *admin.ExportServiceRequest) { r.Namespace = "other" }},
-		{"a consumer that cannot be", "invalid_name", func(r *admin.ExportServiceRequest) { r.To = []string{"West"} }},
+		{"a namespace that is not granted", "not_granted", func(r *adminpb.ExportServiceRequest) { r.Namespace = "other" }},
+		{"a consumer that cannot be", "invalid_name", func(r *adminpb.ExportServiceRequest) { r.To = []string{"West"} }},
 	} {
 		err := export(test.change)
 		if hint.CodeOf(err) != test.code || hint.Of(err) == "" {
@@ -392,7 +394,7 @@ func TestExport(t *testing.T) {
 		{"one of the two", "north", []string{"west"}},
 		{"the last", "west", nil},
 	} {
-		now, err := l.mesh.ExportService(ctx, &admin.ExportServiceRequest{Namespace: "shop", Name: "ratings", To: []string{test.from}, Unexport: true})
+		now, err := l.mesh.ExportService(ctx, &adminpb.ExportServiceRequest{Namespace: "shop", Name: "ratings", To: []string{test.from}, Unexport: true})
 		if err != nil || now.GetExported() != (len(test.want) > 0) || !slices.Equal(now.GetTo(), test.want) {
 			t.Errorf("unexport from %s: %v, %v; want %v", test.why, now, err, test.want)
 		}
@@ -400,17 +402,17 @@ func TestExport(t *testing.T) {
 	if err := export(nil); err != nil {
 		t.Fatal(err)
 	}
-	if err := export(func(r *admin.ExportServiceRequest) { r.Unexport, r.To = true, []string{"south"} }); hint.CodeOf(err) != "not_exported" {
+	if err := export(func(r *adminpb.ExportServiceRequest) { r.Unexport, r.To = true, []string{"south"} }); hint.CodeOf(err) != "not_exported" {
 		t.Errorf("unexport from a cluster that has no export: %v", err)
 	}
 	reckoned := &meshServer{config: Config{Registry: l.store, Snapshot: l.snapshot.Load, Reckon: func(name mesh.ServiceName) []mesh.Finding {
 		return []mesh.Finding{{Code: mesh.CodeExportReduced, Object: "Service " + name.String()}}
 	}}}
-	now, err := reckoned.ExportService(ctx, &admin.ExportServiceRequest{Namespace: "shop", Name: "ratings"})
+	now, err := reckoned.ExportService(ctx, &adminpb.ExportServiceRequest{Namespace: "shop", Name: "ratings"})
 	if f := now.GetFindings(); err != nil || len(f) != 1 || f[0].GetCode() != mesh.CodeExportReduced || f[0].GetObject() != "Service shop/ratings" {
 		t.Errorf("reckoned: %v, %v; want what Reckon says", now, err)
 	}
-	unexport := func(r *admin.ExportServiceRequest) { r.Unexport, r.To = true, nil }
+	unexport := func(r *adminpb.ExportServiceRequest) { r.Unexport, r.To = true, nil }
 	if err := export(unexport); err != nil {
 		t.Error(err)
 	}

@@ -12,7 +12,7 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
-	"isthmus.dev/isthmus/api/admin"
+	"isthmus.dev/isthmus/api/adminpb"
 	"isthmus.dev/isthmus/config"
 	"isthmus.dev/isthmus/controlplane/world"
 	"isthmus.dev/isthmus/internal/hint"
@@ -72,7 +72,7 @@ func one(tb testing.TB, s *objects, port int) {
 	tb.Helper()
 	yaml := fmt.Sprintf("apiVersion: v1\nkind: Service\nmetadata: {name: s1, namespace: shop}\nspec: {selector: {app: a}, ports: [{port: %d}]}\n---\n", port) +
 		"apiVersion: multicluster.x-k8s.io/v1beta1\nkind: ServiceExport\nmetadata: {name: s2, namespace: shop}\n"
-	response, err := s.Apply(context.Background(), &admin.ApplyRequest{Files: []*admin.File{{Name: "one.yaml", Yaml: []byte(yaml)}}})
+	response, err := s.Apply(context.Background(), &adminpb.ApplyRequest{Files: []*adminpb.File{{Name: "one.yaml", Yaml: []byte(yaml)}}})
 	if err != nil || !response.GetApplied() || len(response.GetFindings()) > 0 {
 		tb.Fatalf("apply: %v, %v", response, err)
 	}
@@ -132,9 +132,9 @@ func BenchmarkApply(b *testing.B) {
 func TestResourceVersion(t *testing.T) {
 	c, s := filled(3)
 	c.version = 6
-	apply := func(name, version string, port int) (*admin.ApplyResponse, error) {
+	apply := func(name, version string, port int) (*adminpb.ApplyResponse, error) {
 		yaml := fmt.Sprintf("apiVersion: v1\nkind: Service\nmetadata: {name: %s, namespace: shop%s}\nspec: {selector: {app: a}, ports: [{port: %d}]}\n", name, version, port)
-		return s.Apply(t.Context(), &admin.ApplyRequest{Files: []*admin.File{{Name: "a.yaml", Yaml: []byte(yaml)}}})
+		return s.Apply(t.Context(), &adminpb.ApplyRequest{Files: []*adminpb.File{{Name: "a.yaml", Yaml: []byte(yaml)}}})
 	}
 	for _, tc := range []struct {
 		why, name, version string
@@ -180,7 +180,7 @@ func TestApplyRaces(t *testing.T) {
 	raced := &racing{counting: c}
 	s.config.Registry = raced
 	yaml := "apiVersion: v1\nkind: Service\nmetadata: {name: s1, namespace: shop, resourceVersion: \"1\"}\nspec: {ports: [{port: 81}]}\n"
-	_, err := s.Apply(t.Context(), &admin.ApplyRequest{Files: []*admin.File{{Name: "a.yaml", Yaml: []byte(yaml)}}})
+	_, err := s.Apply(t.Context(), &adminpb.ApplyRequest{Files: []*adminpb.File{{Name: "a.yaml", Yaml: []byte(yaml)}}})
 	if hint.CodeOf(err) != "conflict" {
 		t.Errorf("%v, code %q; want a conflict", err, hint.CodeOf(err))
 	}
@@ -203,7 +203,7 @@ func (r *racing) Read(ctx context.Context, names ...mesh.ObjectName) ([]config.S
 func TestApplyOnlyOthers(t *testing.T) {
 	c, s := filled(3)
 	yaml := "apiVersion: apps/v1\nkind: Deployment\nmetadata: {name: a}\n---\napiVersion: v1\nkind: ConfigMap\nmetadata: {name: a}\n"
-	response, err := s.Apply(t.Context(), &admin.ApplyRequest{Files: []*admin.File{{Name: "a.yaml", Yaml: []byte(yaml)}}})
+	response, err := s.Apply(t.Context(), &adminpb.ApplyRequest{Files: []*adminpb.File{{Name: "a.yaml", Yaml: []byte(yaml)}}})
 	if err != nil || !response.GetApplied() || len(response.GetObjects()) != 0 || len(response.GetFindings()) != 2 || response.GetFindings()[0].GetCode() != mesh.CodeSkipped {
 		t.Errorf("%v, %v; want two warnings and nothing applied", response, err)
 	}
@@ -216,7 +216,7 @@ func TestApplyOnlyOthers(t *testing.T) {
 func TestApplySaysOnce(t *testing.T) {
 	_, s := filled(3)
 	yaml := "apiVersion: v1\nkind: Service\nmetadata: {name: s1, namespace: shop}\nspec: {ports: [{name: a, port: 81}, {name: b, port: 53, protocol: UDP}]}\n"
-	response, err := s.Apply(t.Context(), &admin.ApplyRequest{Files: []*admin.File{{Name: "a.yaml", Yaml: []byte(yaml)}}})
+	response, err := s.Apply(t.Context(), &adminpb.ApplyRequest{Files: []*adminpb.File{{Name: "a.yaml", Yaml: []byte(yaml)}}})
 	if err != nil || len(response.GetFindings()) != 1 || response.GetFindings()[0].GetLevel() != "warning" || !response.GetApplied() {
 		t.Errorf("%v, %v; want one warning, and applied", response, err)
 	}
@@ -231,15 +231,15 @@ func TestRegisterNamedTarget(t *testing.T) {
 	}
 	for i, tc := range []struct {
 		why, code string
-		ports     []*admin.WorkloadPort
+		ports     []*adminpb.WorkloadPort
 		want      map[string]uint32
 	}{
-		{"a port of that name", "", []*admin.WorkloadPort{{Name: "web", Number: 8443}}, map[string]uint32{"web": 8443}},
-		{"one of another name", "service_conflict", []*admin.WorkloadPort{{Name: "http", Number: 8443}}, nil},
+		{"a port of that name", "", []*adminpb.WorkloadPort{{Name: "web", Number: 8443}}, map[string]uint32{"web": 8443}},
+		{"one of another name", "service_conflict", []*adminpb.WorkloadPort{{Name: "http", Number: 8443}}, nil},
 		{"none", "service_conflict", nil, nil},
 	} {
 		name := fmt.Sprintf("ratings-%d", i)
-		_, err := l.mesh.RegisterWorkload(t.Context(), &admin.RegisterWorkloadRequest{
+		_, err := l.mesh.RegisterWorkload(t.Context(), &adminpb.RegisterWorkloadRequest{
 			Namespace: "shop", Name: name, Address: fmt.Sprintf("10.244.0.%d", i+1), Service: "ratings", Ports: tc.ports})
 		if hint.CodeOf(err) != tc.code || err != nil && !strings.Contains(err.Error(), "web") {
 			t.Errorf("%s: %v, code %q; want code %q and the name of the port", tc.why, err, hint.CodeOf(err), tc.code)

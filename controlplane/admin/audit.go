@@ -10,7 +10,7 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
-	"isthmus.dev/isthmus/api/admin"
+	"isthmus.dev/isthmus/api/adminpb"
 	"isthmus.dev/isthmus/api/rpc/adminrpc"
 	"isthmus.dev/isthmus/federation/audit"
 )
@@ -24,7 +24,7 @@ type trustServer struct {
 
 // Audit shows what was done to the trust of the federation. When it is asked to verify the log it also has an item for
 // every run of entries that are missing.
-func (s *trustServer) Audit(_ context.Context, request *admin.AuditRequest) (*admin.AuditResponse, error) {
+func (s *trustServer) Audit(_ context.Context, request *adminpb.AuditRequest) (*adminpb.AuditResponse, error) {
 	log := s.config.Audit
 	if request.GetOwn() {
 		log = s.config.OwnAudit
@@ -45,9 +45,9 @@ func (s *trustServer) Audit(_ context.Context, request *admin.AuditRequest) (*ad
 		}
 		slices.SortStableFunc(entries, func(a, b audit.Entry) int { return cmp.Compare(a.Seq, b.Seq) })
 	}
-	response := &admin.AuditResponse{}
+	response := &adminpb.AuditResponse{}
 	for _, e := range entries {
-		item := &admin.AuditItem{Seq: e.Seq, Actor: e.Actor, Action: string(e.Action), Object: e.Object, Detail: e.Detail}
+		item := &adminpb.AuditItem{Seq: e.Seq, Actor: e.Actor, Action: string(e.Action), Object: e.Object, Detail: e.Detail}
 		if !e.Time.IsZero() {
 			item.TimeUnixMs, item.Hash = e.Time.UnixMilli(), hex.EncodeToString(e.Hash[:])
 		}

@@ -9,13 +9,13 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
-	"isthmus.dev/isthmus/api/admin"
+	"isthmus.dev/isthmus/api/adminpb"
 	"isthmus.dev/isthmus/federation/audit"
 )
 
 // TestAudit: the log is shown from where it is asked for, and what is missing of it only when it is verified.
 func TestAudit(t *testing.T) {
-	if _, err := (&trustServer{}).Audit(t.Context(), &admin.AuditRequest{}); status.Code(err) != codes.Unimplemented {
+	if _, err := (&trustServer{}).Audit(t.Context(), &adminpb.AuditRequest{}); status.Code(err) != codes.Unimplemented {
 		t.Errorf("without a log: %v", err)
 	}
 	log, err := audit.Open(audit.Config{
@@ -35,13 +35,13 @@ func TestAudit(t *testing.T) {
 	server := &trustServer{config: Config{Audit: log}}
 	for _, tt := range []struct {
 		why     string
-		request *admin.AuditRequest
+		request *adminpb.AuditRequest
 		want    []string
 	}{
-		{"all", &admin.AuditRequest{}, []string{"joined west", "restored west"}},
-		{"verified", &admin.AuditRequest{Verify: true}, []string{"joined west", "gap 2-3", "restored west"}},
-		{"from the middle of what is missing", &admin.AuditRequest{Verify: true, Since: 3}, []string{"gap 2-3", "restored west"}},
-		{"from behind it", &admin.AuditRequest{Verify: true, Since: 4}, []string{"restored west"}},
+		{"all", &adminpb.AuditRequest{}, []string{"joined west", "restored west"}},
+		{"verified", &adminpb.AuditRequest{Verify: true}, []string{"joined west", "gap 2-3", "restored west"}},
+		{"from the middle of what is missing", &adminpb.AuditRequest{Verify: true, Since: 3}, []string{"gap 2-3", "restored west"}},
+		{"from behind it", &adminpb.AuditRequest{Verify: true, Since: 4}, []string{"restored west"}},
 	} {
 		response, err := server.Audit(t.Context(), tt.request)
 		if err != nil {

@@ -4,13 +4,13 @@ import (
 	"context"
 	"net/netip"
 
-	"isthmus.dev/isthmus/api/admin"
+	"isthmus.dev/isthmus/api/adminpb"
 	"isthmus.dev/isthmus/controlplane/explain"
 	"isthmus.dev/isthmus/mesh"
 )
 
 // Authorize says whether a workload of this cluster lets a caller in. It reads, and changes nothing.
-func (s *meshServer) Authorize(ctx context.Context, r *admin.AuthorizeRequest) (*admin.AuthorizeResponse, error) {
+func (s *meshServer) Authorize(ctx context.Context, r *adminpb.AuthorizeRequest) (*adminpb.AuthorizeResponse, error) {
 	if s.config.Folded == nil || s.config.Plan == nil {
 		return s.UnimplementedMeshServer.Authorize(ctx, r)
 	}
@@ -32,7 +32,7 @@ func (s *meshServer) Authorize(ctx context.Context, r *admin.AuthorizeRequest) (
 	if err != nil {
 		return nil, asStatus(err)
 	}
-	return &admin.AuthorizeResponse{
+	return &adminpb.AuthorizeResponse{
 		Allowed: ruled.Allowed, Object: ruled.Origin.Object, Path: ruled.Origin.Path, File: ruled.Origin.File, Line: int32(ruled.Origin.Line),
 		Reason: ruled.Reason, Caller: ruled.Caller, Workload: ruled.Workload.Name + "." + ruled.Workload.Namespace, Port: ruled.Port,
 	}, nil

@@ -8,10 +8,10 @@ import (
 
 	"google.golang.org/grpc"
 
-	"isthmus.dev/isthmus/api/admin"
+	"isthmus.dev/isthmus/api/adminpb"
 	"isthmus.dev/isthmus/api/rpc/adminrpc"
+	"isthmus.dev/isthmus/controlplane/platform/backup"
 	"isthmus.dev/isthmus/federation/audit"
-	"isthmus.dev/isthmus/internal/backup"
 	"isthmus.dev/isthmus/internal/version"
 )
 
@@ -25,7 +25,7 @@ type backupServer struct {
 }
 
 // BackupCluster records the request first, so that the backup contains its own entry in the audit log.
-func (s *backupServer) BackupCluster(_ *admin.BackupClusterRequest, stream grpc.ServerStreamingServer[admin.BackupClusterPart]) error {
+func (s *backupServer) BackupCluster(_ *adminpb.BackupClusterRequest, stream grpc.ServerStreamingServer[adminpb.BackupClusterPart]) error {
 	if s.config.Backup == nil {
 		return backup.OnKubernetes()
 	}
@@ -49,7 +49,7 @@ func (s *backupServer) BackupCluster(_ *admin.BackupClusterRequest, stream grpc.
 		return fmt.Errorf("back up the cluster: %w", err)
 	}
 	for part := range slices.Chunk(data.Bytes(), backupPart) {
-		if err := stream.Send(&admin.BackupClusterPart{Data: part}); err != nil {
+		if err := stream.Send(&adminpb.BackupClusterPart{Data: part}); err != nil {
 			return err
 		}
 	}

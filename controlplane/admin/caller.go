@@ -16,7 +16,7 @@ import (
 	"isthmus.dev/isthmus/api/rpc/adminrpc"
 	"isthmus.dev/isthmus/federation/audit"
 	"isthmus.dev/isthmus/internal/hint"
-	"isthmus.dev/isthmus/internal/unixsocket"
+	"isthmus.dev/isthmus/internal/netlisten"
 	"isthmus.dev/isthmus/mesh"
 )
 
@@ -70,7 +70,7 @@ func (c *Config) admit(ctx context.Context, method string, request any) (context
 	}
 	if p, ok := peer.FromContext(ctx); ok {
 		if local, ok := p.AuthInfo.(unixPeer); ok {
-			return audit.WithUser(ctx, audit.User{Name: unixsocket.UserName(local.uid), Verified: true}), nil
+			return audit.WithUser(ctx, audit.User{Name: netlisten.UserName(local.uid), Verified: true}), nil
 		}
 	}
 	id, caller := adminrpc.IdentityFrom(ctx), audit.User{Name: "unknown"}
@@ -111,7 +111,7 @@ func (c peerCredentials) ServerHandshake(conn net.Conn) (net.Conn, credentials.A
 	if !ok {
 		return c.TransportCredentials.ServerHandshake(conn)
 	}
-	uid, err := unixsocket.PeerUser(socket)
+	uid, err := netlisten.PeerUser(socket)
 	if err != nil {
 		return nil, nil, fmt.Errorf("identify the admin client: %w", err)
 	}

@@ -11,12 +11,12 @@ import (
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/credentials/insecure"
 
-	"isthmus.dev/isthmus/api/admin"
+	"isthmus.dev/isthmus/api/adminpb"
 	"isthmus.dev/isthmus/api/rpc/adminrpc"
+	"isthmus.dev/isthmus/api/rpc/rpcerror"
 	"isthmus.dev/isthmus/federation/audit"
 	"isthmus.dev/isthmus/internal/hint"
-	"isthmus.dev/isthmus/internal/hint/wire"
-	"isthmus.dev/isthmus/internal/unixsocket"
+	"isthmus.dev/isthmus/internal/netlisten"
 )
 
 // evictions records who requested them.
@@ -25,13 +25,13 @@ type evictions struct {
 	by chan audit.User
 }
 
-func (e evictions) EvictCluster(ctx context.Context, _ *admin.EvictClusterRequest) (*admin.EvictClusterResponse, error) {
+func (e evictions) EvictCluster(ctx context.Context, _ *adminpb.EvictClusterRequest) (*adminpb.EvictClusterResponse, error) {
 	e.by <- audit.UserFrom(ctx)
-	return &admin.EvictClusterResponse{}, nil
+	return &adminpb.EvictClusterResponse{}, nil
 }
 
-func (evictions) Status(context.Context, *admin.StatusRequest) (*admin.StatusResponse, error) {
-	return &admin.StatusResponse{}, nil
+func (evictions) Status(context.Context, *adminpb.StatusRequest) (*adminpb.StatusResponse, error) {
+	return &adminpb.StatusResponse{}, nil
 }
 
 func TestPrivilegedCallers(t *testing.T) {
@@ -41,7 +41,7 @@ func TestPrivilegedCallers(t *testing.T) {
 		}
 		return "JTI=1", nil
 	}
-	owner := audit.User{Name: unixsocket.UserName(uint32(os.Getuid())), Verified: true}
+	owner := audit.User{Name: netlisten.UserName(uint32(os.Getuid())), Verified: true}
 	for _, tt := range []struct {
 		reason, network string
 		required        bool
@@ -69,7 +69,7 @@ func TestPrivilegedCallers(t *testing.T) {
 				served <- New(Config{Federation: f, Access: Access{review, tt.required}}).Serve(t.Context(), l)
 			}()
 			t.Cleanup(func() { <-served })
-			options := append(wire.ClientOptions(), grpc.WithTransportCredentials(insecure.NewCredentials()),
+			options := append(rpcerror.ClientOptions(), grpc.WithTransportCredentials(insecure.NewCredentials()),
 				grpc.WithContextDialer(func(context.Context, string) (net.Conn, error) { return net.Dial(tt.network, l.Addr().String()) }))
 			if tt.id != nil {
 				options = append(options, adminrpc.Identifying(func(context.Context) adminrpc.Identity { return *tt.id }))
@@ -80,10 +80,10 @@ func TestPrivilegedCallers(t *testing.T) {
 			}
 			defer conn.Close()
 			client := adminrpc.NewFederationClient(conn)
-			if _, err := client.Status(t.Context(), &admin.StatusRequest{}); err != nil {
+			if _, err := client.Status(t.Context(), &adminpb.StatusRequest{}); err != nil {
 				t.Errorf("Status needs no permission: %v", err)
 			}
-			_, err = client.EvictCluster(t.Context(), &admin.EvictClusterRequest{})
+			_, err = client.EvictCluster(t.Context(), &adminpb.EvictClusterRequest{})
 			close(f.by)
 			if got := <-f.by; got != tt.want || (hint.CodeOf(err) == "not_allowed") != (tt.want == audit.User{}) {
 				t.Errorf("evicted by %+v, error %v; want %+v", got, err, tt.want)

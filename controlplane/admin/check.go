@@ -9,25 +9,25 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
-	"isthmus.dev/isthmus/api/admin"
+	"isthmus.dev/isthmus/api/adminpb"
 	"isthmus.dev/isthmus/api/rpc/adminrpc"
 	"isthmus.dev/isthmus/config"
 	"isthmus.dev/isthmus/controlplane/telemetry"
 	"isthmus.dev/isthmus/controlplane/world"
-	"isthmus.dev/isthmus/internal/health"
-	"isthmus.dev/isthmus/internal/several"
+	"isthmus.dev/isthmus/internal/hint"
 	"isthmus.dev/isthmus/internal/version"
 	"isthmus.dev/isthmus/mesh"
+	"isthmus.dev/isthmus/mesh/health"
 )
 
 // Check looks at everything this control plane needs, and says what to do. Of the past it has what was remembered, and nothing that takes a look.
-func (s *meshServer) Check(ctx context.Context, request *admin.CheckRequest) (*admin.CheckResponse, error) {
+func (s *meshServer) Check(ctx context.Context, request *adminpb.CheckRequest) (*adminpb.CheckResponse, error) {
 	if request.GetAtUnixMs() != 0 {
 		return s.checkPast(ctx, request)
 	}
 	snapshot := s.config.Snapshot()
 	slow := s.slowChecks(ctx, request.GetRecent())
-	var proxies []*admin.Proxy
+	var proxies []*adminpb.Proxy
 	out := []health.Check{slow.registry, checkState(snapshot), checkMembership(snapshot), s.checkPeers(ctx, &moment{snapshot: snapshot}),
 		checkServices(snapshot, time.Now())}
 	if s.config.Proxies != nil {
@@ -44,7 +44,7 @@ func (s *meshServer) Check(ctx context.Context, request *admin.CheckRequest) (*a
 		calls = s.config.Traffic.Window(now, callsWindow)
 		out = slices.Concat(out, checkCalls(calls), checkGatewayPods(calls), checkDenials(s.config.Traffic.Window(now, usualWindow)))
 	}
-	response := &admin.CheckResponse{Checks: adminrpc.Checks(out)}
+	response := &adminpb.CheckResponse{Checks: adminrpc.Checks(out)}
 	for _, c := range slow.others {
 		c = proto.CloneOf(c) // other requests may share it
 		// A platform that knows what the cluster waits for replaces the general check.
@@ -61,12 +61,12 @@ func (s *meshServer) Check(ctx context.Context, request *admin.CheckRequest) (*a
 	return response, nil
 }
 
-func (s *meshServer) checkPast(ctx context.Context, request *admin.CheckRequest) (*admin.CheckResponse, error) {
+func (s *meshServer) checkPast(ctx context.Context, request *adminpb.CheckRequest) (*adminpb.CheckResponse, error) {
 	m, err := s.config.moment(request)
 	if err != nil {
 		return nil, err
 	}
-	standing, err := decoded(m.then.Proxies, &admin.ProxyStatusResponse{})
+	standing, err := decoded(m.then.Proxies, &adminpb.ProxyStatusResponse{})
 	if err != nil {
 		return nil, err
 	}
@@ -74,7 +74,7 @@ func (s *meshServer) checkPast(ctx context.Context, request *admin.CheckRequest)
 		checkState(m.snapshot), checkMembership(m.snapshot), s.checkPeers(ctx, m), checkServices(m.snapshot, m.now()), checkProxies(expectedProxies(m.snapshot, 0), standing.GetProxies()),
 	})
 	markConsequences(checks, m.snapshot, m.now(), telemetry.Window{})
-	response := &admin.CheckResponse{Checks: checks}
+	response := &adminpb.CheckResponse{Checks: checks}
 	if request.GetProblems() {
 		response.Problems = s.problems(ctx, m, checks, standing.GetProxies())
 	}
@@ -131,7 +131,7 @@ func checkMembership(snapshot *world.Snapshot) health.Check {
 const mostUnanswered = 5
 
 // unready returns the services that have instances, none of which is ready in any cluster. One without any may not have started yet.
-func unready(snapshot *world.Snapshot, now time.Time) (out []*admin.Service) {
+func unready(snapshot *world.Snapshot, now time.Time) (out []*adminpb.Service) {
 	for _, s := range services(snapshot, namesOf(snapshot, nil), now) {
 		total, healthy := uint32(0), uint32(0)
 		for _, c := range s.GetClusters() {
@@ -152,13 +152,13 @@ func checkServices(snapshot *world.Snapshot, now time.Time) health.Check {
 	if len(silent) == 0 {
 		return health.Check{ID: "services", Status: health.OK, Message: "every service with endpoints has at least one ready endpoint"}
 	}
-	return health.Check{ID: "services", Status: health.Warn, Message: "no ready endpoint in any cluster for " + several.Of(silent, mostUnanswered),
+	return health.Check{ID: "services", Status: health.Warn, Message: "no ready endpoint in any cluster for " + hint.Several(silent, mostUnanswered),
 		Hint: "'isthmus events' shows when this began, and 'isthmus service list' shows where the endpoints are"}
 }
 
 // Synced tells whether a proxy has taken everything that there is for it.
-func Synced(p *admin.Proxy) bool {
-	return !slices.ContainsFunc([]*admin.ProxyType{p.GetClusters(), p.GetListeners(), p.GetRoutes(), p.GetEndpoints(), p.GetSecrets()}, func(t *admin.ProxyType) bool {
+func Synced(p *adminpb.Proxy) bool {
+	return !slices.ContainsFunc([]*adminpb.ProxyType{p.GetClusters(), p.GetListeners(), p.GetRoutes(), p.GetEndpoints(), p.GetSecrets()}, func(t *adminpb.ProxyType) bool {
 		return t != nil && !t.GetSynced()
 	})
 }
@@ -182,14 +182,14 @@ func expectedProxies(snapshot *world.Snapshot, entries int) int {
 func hasProxy(w *mesh.Workload) bool { return !w.Bare && (!w.Machine || w.UID != "") }
 
 // withAbsent adds the proxies of started workloads that the xDS server does not know. It forgets lost proxies at a restart.
-func withAbsent(snapshot *world.Snapshot, proxies []*admin.Proxy) []*admin.Proxy {
+func withAbsent(snapshot *world.Snapshot, proxies []*adminpb.Proxy) []*adminpb.Proxy {
 	known, all := make(map[string]bool, len(proxies)), slices.Clone(proxies)
 	for _, p := range proxies {
 		known[p.GetInstance()] = true
 	}
 	for name, w := range snapshot.Workloads.All() {
 		if snapshot.Trust != nil && hasProxy(w) && (w.Ready || w.Failed) && !w.Terminating && !known[name.String()] {
-			all = append(all, &admin.Proxy{Instance: name.String()})
+			all = append(all, &adminpb.Proxy{Instance: name.String()})
 		}
 	}
 	return all
@@ -197,7 +197,7 @@ func withAbsent(snapshot *world.Snapshot, proxies []*admin.Proxy) []*admin.Proxy
 
 // checkProxies looks at what proxies have taken. When none of the registered ones is connected, it is not them who are
 // away.
-func checkProxies(registered int, proxies []*admin.Proxy) health.Check {
+func checkProxies(registered int, proxies []*adminpb.Proxy) health.Check {
 	var refused, behind []string
 	connected := 0
 	for _, p := range proxies {
@@ -218,9 +218,9 @@ func checkProxies(registered int, proxies []*admin.Proxy) health.Check {
 		return health.Check{ID: "proxies", Status: health.Fail, Message: fmt.Sprintf("none of the %d registered proxies is connected", registered),
 			Hint: "proxies reconnect within a minute of a control plane restart; if they do not, check a proxy's log (restart any workload whose certificate expired more than a week ago)"}
 	case len(refused) > 0:
-		return health.Check{ID: "proxies", Status: health.Fail, Message: "proxies rejected their configuration: " + several.Of(refused, 10), Hint: "'isthmus proxy status' shows the reason; please report this as a bug"}
+		return health.Check{ID: "proxies", Status: health.Fail, Message: "proxies rejected their configuration: " + hint.Several(refused, 10), Hint: "'isthmus proxy status' shows the reason; please report this as a bug"}
 	case len(behind) > 0:
-		return health.Check{ID: "proxies", Status: health.Warn, Message: "proxies are not synced: " + several.Of(behind, 10), Hint: "'isthmus proxy status' shows which resources are stale"}
+		return health.Check{ID: "proxies", Status: health.Warn, Message: "proxies are not synced: " + hint.Several(behind, 10), Hint: "'isthmus proxy status' shows which resources are stale"}
 	}
 	return health.Check{ID: "proxies", Status: health.OK, Message: fmt.Sprintf("%d synced", len(proxies))}
 }

@@ -6,11 +6,11 @@ import (
 	"strings"
 	"time"
 
-	"isthmus.dev/isthmus/controlplane/stat"
 	"isthmus.dev/isthmus/controlplane/telemetry"
-	"isthmus.dev/isthmus/internal/health"
-	"isthmus.dev/isthmus/internal/several"
+	"isthmus.dev/isthmus/controlplane/telemetry/stat"
+	"isthmus.dev/isthmus/internal/hint"
 	"isthmus.dev/isthmus/mesh"
+	"isthmus.dev/isthmus/mesh/health"
 	"isthmus.dev/isthmus/mesh/traffic"
 )
 
@@ -54,7 +54,7 @@ func checkCalls(w telemetry.Window) []health.Check {
 	slices.Sort(hosts)
 	return []health.Check{{
 		ID: "calls", Status: health.Warn,
-		Message: fmt.Sprintf("in the last %v, calls got no response from %s", callsWindow, several.Of(slices.Compact(hosts), mostUnanswered)),
+		Message: fmt.Sprintf("in the last %v, calls got no response from %s", callsWindow, hint.Several(slices.Compact(hosts), mostUnanswered)),
 		Hint:    "'isthmus stat service NAME -n NS --why' shows the cause, and 'isthmus analyze' finds routes that lead to no pod",
 	}}
 }

@@ -5,16 +5,16 @@ import (
 	"slices"
 	"time"
 
-	"isthmus.dev/isthmus/api/admin"
+	"isthmus.dev/isthmus/api/adminpb"
 	"isthmus.dev/isthmus/controlplane/telemetry"
 	"isthmus.dev/isthmus/controlplane/world"
-	"isthmus.dev/isthmus/internal/health"
 	"isthmus.dev/isthmus/mesh"
+	"isthmus.dev/isthmus/mesh/health"
 )
 
 // markConsequences sets CausedBy in the warnings that unreachable members fully explain, which the check "peers" reports.
 // A warning that also concerns anything else stays a warning of its own. calls is the window of the check "calls".
-func markConsequences(checks []*admin.Check, snapshot *world.Snapshot, now time.Time, calls telemetry.Window) {
+func markConsequences(checks []*adminpb.Check, snapshot *world.Snapshot, now time.Time, calls telemetry.Window) {
 	lost := func(c mesh.ClusterName) bool {
 		if snapshot.Trust == nil || c == snapshot.Trust.Self {
 			return false
@@ -33,8 +33,8 @@ func markConsequences(checks []*admin.Check, snapshot *world.Snapshot, now time.
 			names := namedCluster.FindAllStringSubmatch(c.GetMessage(), -1)
 			explained = len(names) > 0 && !slices.ContainsFunc(names, func(m []string) bool { return !lost(mesh.ClusterName(m[1])) })
 		case "services":
-			explained = !slices.ContainsFunc(unready(snapshot, now), func(s *admin.Service) bool {
-				return slices.ContainsFunc(s.GetClusters(), func(c *admin.ServiceCluster) bool {
+			explained = !slices.ContainsFunc(unready(snapshot, now), func(s *adminpb.Service) bool {
+				return slices.ContainsFunc(s.GetClusters(), func(c *adminpb.ServiceCluster) bool {
 					return c.GetTotal() > 0 && !lost(mesh.ClusterName(c.GetName()))
 				})
 			})

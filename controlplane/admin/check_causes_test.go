@@ -5,11 +5,11 @@ import (
 	"testing"
 	"time"
 
-	"isthmus.dev/isthmus/api/admin"
+	"isthmus.dev/isthmus/api/adminpb"
 	"isthmus.dev/isthmus/controlplane/telemetry"
 	"isthmus.dev/isthmus/controlplane/world"
-	"isthmus.dev/isthmus/internal/denial"
 	"isthmus.dev/isthmus/mesh"
+	"isthmus.dev/isthmus/mesh/denial"
 	"isthmus.dev/isthmus/mesh/traffic"
 )
 
@@ -35,8 +35,8 @@ func TestOnlyWarningsAboutLostMembersAreConsequences(t *testing.T) {
 				Destination: traffic.Party{Cluster: in}, Service: "web.shop.svc.clusterset.local", Protocol: mesh.HTTP, Code: 503, Flags: "UF",
 			}, traffic.Counts{Requests: 10})
 		}
-		check := &admin.Check{Id: tt.id, Status: "warn", Message: tt.message}
-		if markConsequences([]*admin.Check{check}, snapshot, now, store.Window(now, callsWindow)); check.GetCausedBy() != tt.want {
+		check := &adminpb.Check{Id: tt.id, Status: "warn", Message: tt.message}
+		if markConsequences([]*adminpb.Check{check}, snapshot, now, store.Window(now, callsWindow)); check.GetCausedBy() != tt.want {
 			t.Errorf("%+v: caused by %q", tt, check.GetCausedBy())
 		}
 	}

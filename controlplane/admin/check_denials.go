@@ -3,10 +3,10 @@ package admin
 import (
 	"slices"
 
-	"isthmus.dev/isthmus/controlplane/stat"
 	"isthmus.dev/isthmus/controlplane/telemetry"
-	"isthmus.dev/isthmus/internal/health"
-	"isthmus.dev/isthmus/internal/several"
+	"isthmus.dev/isthmus/controlplane/telemetry/stat"
+	"isthmus.dev/isthmus/internal/hint"
+	"isthmus.dev/isthmus/mesh/health"
 	"isthmus.dev/isthmus/mesh/traffic"
 )
 
@@ -34,7 +34,7 @@ func checkDenials(w telemetry.Window) []health.Check {
 	slices.Sort(names)
 	return []health.Check{{
 		ID: "denials", Status: health.Warn,
-		Message: "in the last minute, the mesh denied nearly all calls to " + several.Of(names, mostUnanswered),
+		Message: "in the last minute, the mesh denied nearly all calls to " + hint.Several(names, mostUnanswered),
 		Hint:    "'isthmus stat service' shows the clients, the reasons and the policies",
 	}}
 }

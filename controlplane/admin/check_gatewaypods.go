@@ -4,10 +4,10 @@ import (
 	"slices"
 	"strings"
 
-	"isthmus.dev/isthmus/controlplane/stat"
 	"isthmus.dev/isthmus/controlplane/telemetry"
-	"isthmus.dev/isthmus/internal/health"
-	"isthmus.dev/isthmus/internal/several"
+	"isthmus.dev/isthmus/controlplane/telemetry/stat"
+	"isthmus.dev/isthmus/internal/hint"
+	"isthmus.dev/isthmus/mesh/health"
 	"isthmus.dev/isthmus/mesh/traffic"
 )
 
@@ -40,7 +40,7 @@ func checkGatewayPods(w telemetry.Window) []health.Check {
 	slices.Sort(names)
 	return []health.Check{{
 		ID: "gateway-pods", Status: health.Warn,
-		Message: "the east-west gateway cannot connect to pods of " + several.Of(names, mostUnanswered),
+		Message: "the east-west gateway cannot connect to pods of " + hint.Several(names, mostUnanswered),
 		Hint:    "allow the gateway's pods to reach them in your NetworkPolicies or firewall; see docs/operations/platforms.md#default-deny",
 	}}
 }

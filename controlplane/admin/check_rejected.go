@@ -5,8 +5,8 @@ import (
 	"strings"
 
 	"isthmus.dev/isthmus/controlplane/world"
-	"isthmus.dev/isthmus/internal/health"
-	"isthmus.dev/isthmus/internal/several"
+	"isthmus.dev/isthmus/internal/hint"
+	"isthmus.dev/isthmus/mesh/health"
 )
 
 // checkRejected names the objects that proxies have rejected. There is no check if there are none.
@@ -22,7 +22,7 @@ func checkRejected(snapshot *world.Snapshot) []health.Check {
 	}
 	slices.Sort(objects)
 	return []health.Check{{
-		ID: "rejected", Status: health.Fail, Message: "Envoy rejected " + several.Of(objects, 10),
+		ID: "rejected", Status: health.Fail, Message: "Envoy rejected " + hint.Several(objects, 10),
 		Hint: "'isthmus analyze' shows the proxies, Envoy's error and the effect; correct or delete each object",
 	}}
 }

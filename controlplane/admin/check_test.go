@@ -11,11 +11,11 @@ import (
 	healthpb "google.golang.org/grpc/health/grpc_health_v1"
 	"google.golang.org/grpc/status"
 
-	"isthmus.dev/isthmus/api/admin"
+	"isthmus.dev/isthmus/api/adminpb"
 	"isthmus.dev/isthmus/api/rpc/adminrpc"
 	"isthmus.dev/isthmus/controlplane/world"
-	"isthmus.dev/isthmus/internal/health"
 	"isthmus.dev/isthmus/mesh"
+	"isthmus.dev/isthmus/mesh/health"
 )
 
 // TestUnanswered: a service whose instances are all unwell is named, wherever they are; one that has none yet is not.
@@ -47,7 +47,7 @@ func TestCheckAndHealth(t *testing.T) {
 	snapshot := member("shop")
 	snapshot.Ready = true
 	l.snapshot.Store(snapshot)
-	response, err := l.mesh.Check(t.Context(), &admin.CheckRequest{})
+	response, err := l.mesh.Check(t.Context(), &adminpb.CheckRequest{})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -65,27 +65,27 @@ func TestCheckAndHealth(t *testing.T) {
 	if err != nil || served.GetStatus() != healthpb.HealthCheckResponse_SERVING {
 		t.Errorf("health: %v, %v", served, err)
 	}
-	_, err = adminrpc.NewFederationClient(l.conn).Status(t.Context(), &admin.StatusRequest{})
+	_, err = adminrpc.NewFederationClient(l.conn).Status(t.Context(), &adminpb.StatusRequest{})
 	if status.Code(err) != codes.Unimplemented {
 		t.Errorf("without a Federation: %v", err)
 	}
-	proxies := []*admin.Proxy{{Instance: "shop/a", Connected: true}, {Instance: "shop/b", Connected: true, Clusters: &admin.ProxyType{}}}
+	proxies := []*adminpb.Proxy{{Instance: "shop/a", Connected: true}, {Instance: "shop/b", Connected: true, Clusters: &adminpb.ProxyType{}}}
 	if c := checkProxies(2, proxies); c.Status != health.Warn || !strings.Contains(c.Message, "shop/b") {
 		t.Errorf("a proxy that is behind: %v", c)
 	}
-	if c := checkProxies(3, append(proxies, &admin.Proxy{Instance: "shop/c", Nack: "no"})); c.Status != health.Fail || !strings.Contains(c.Message, "shop/c") {
+	if c := checkProxies(3, append(proxies, &adminpb.Proxy{Instance: "shop/c", Nack: "no"})); c.Status != health.Fail || !strings.Contains(c.Message, "shop/c") {
 		t.Errorf("a proxy that refused: %v", c)
 	}
 	for why, test := range map[string]struct {
 		registered int
-		proxies    []*admin.Proxy
+		proxies    []*adminpb.Proxy
 		want       health.Status
 	}{
-		"none is connected":               {2, []*admin.Proxy{{Instance: "shop/a"}}, health.Fail},
+		"none is connected":               {2, []*adminpb.Proxy{{Instance: "shop/a"}}, health.Fail},
 		"none was since the start":        {2, nil, health.Fail},
 		"none is registered":              {0, nil, health.OK},
 		"one of two is, up to date":       {2, proxies[:1], health.OK},
-		"one of two is, the other is not": {2, []*admin.Proxy{proxies[0], {Instance: "shop/b"}}, health.Warn},
+		"one of two is, the other is not": {2, []*adminpb.Proxy{proxies[0], {Instance: "shop/b"}}, health.Warn},
 	} {
 		c := checkProxies(test.registered, test.proxies)
 		if c.ID != "proxies" || c.Status != test.want || (c.Hint == "") != (test.want == health.OK) {

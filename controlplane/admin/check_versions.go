@@ -3,14 +3,14 @@ package admin
 import (
 	"fmt"
 
-	"isthmus.dev/isthmus/api/admin"
-	"isthmus.dev/isthmus/internal/health"
-	"isthmus.dev/isthmus/internal/several"
+	"isthmus.dev/isthmus/api/adminpb"
+	"isthmus.dev/isthmus/internal/hint"
+	"isthmus.dev/isthmus/mesh/health"
 )
 
 // checkVersions names the connected proxies that run another release than the control plane. It returns no check if
 // there are none. Such proxies are served, but lack the other release's fixes.
-func checkVersions(own string, proxies []*admin.Proxy) []health.Check {
+func checkVersions(own string, proxies []*adminpb.Proxy) []health.Check {
 	var others []string
 	for _, p := range proxies {
 		if p.GetConnected() && p.GetVersion() != "" && p.GetVersion() != own {
@@ -22,7 +22,7 @@ func checkVersions(own string, proxies []*admin.Proxy) []health.Check {
 	}
 	return []health.Check{{
 		ID: "proxy-versions", Status: health.Warn,
-		Message: fmt.Sprintf("the control plane is version %s, but these proxies run another version: %s", own, several.Of(others, 3)),
+		Message: fmt.Sprintf("the control plane is version %s, but these proxies run another version: %s", own, hint.Several(others, 3)),
 		Hint:    "finish the upgrade: restart the workloads, on Kubernetes with kubectl rollout restart; isthmus proxy status lists every proxy's version",
 	}}
 }

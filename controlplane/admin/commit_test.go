@@ -7,7 +7,7 @@ import (
 	"strings"
 	"testing"
 
-	"isthmus.dev/isthmus/api/admin"
+	"isthmus.dev/isthmus/api/adminpb"
 	"isthmus.dev/isthmus/config"
 	"isthmus.dev/isthmus/internal/hint"
 	"isthmus.dev/isthmus/mesh"
@@ -29,12 +29,12 @@ func (s smallTransactions) Commit(ctx context.Context, changes ...config.Change)
 	return s.counting.Commit(ctx, changes...)
 }
 
-func servicesRequest(n int, spec string) *admin.ApplyRequest {
+func servicesRequest(n int, spec string) *adminpb.ApplyRequest {
 	var text []byte
 	for i := range n {
 		text = fmt.Appendf(text, "--- {apiVersion: v1, kind: Service, metadata: {name: s%d}, spec: {%sports: [{name: tcp, port: 80}]}}\n", i, spec)
 	}
-	return &admin.ApplyRequest{Files: []*admin.File{{Name: "all.yaml", Yaml: text}}}
+	return &adminpb.ApplyRequest{Files: []*adminpb.File{{Name: "all.yaml", Yaml: text}}}
 }
 
 func TestLargeApplyUsesSeveralTransactions(t *testing.T) {

@@ -9,12 +9,12 @@ import (
 	"strings"
 	"time"
 
-	"isthmus.dev/isthmus/api/admin"
+	"isthmus.dev/isthmus/api/adminpb"
 	"isthmus.dev/isthmus/config"
 	"isthmus.dev/isthmus/controlplane/analyze"
-	"isthmus.dev/isthmus/controlplane/past"
+	"isthmus.dev/isthmus/controlplane/telemetry/history"
 	"isthmus.dev/isthmus/controlplane/world"
-	"isthmus.dev/isthmus/internal/pmap"
+	"isthmus.dev/isthmus/internal/immutable"
 	"isthmus.dev/isthmus/mesh"
 )
 
@@ -38,7 +38,7 @@ type about int64
 func (a about) GetAtUnixMs() int64 { return cmp.Or(int64(a), time.Now().UnixMilli()) }
 
 // Compare tells what is different at one time from how it was at another.
-func (s *meshServer) Compare(_ context.Context, r *admin.CompareRequest) (*admin.CompareResponse, error) {
+func (s *meshServer) Compare(_ context.Context, r *adminpb.CompareRequest) (*adminpb.CompareResponse, error) {
 	var known [2]*standing
 	for i, at := range []int64{r.GetFromUnixMs(), r.GetToUnixMs()} {
 		m, err := s.config.moment(about(at))
@@ -51,28 +51,28 @@ func (s *meshServer) Compare(_ context.Context, r *admin.CompareRequest) (*admin
 	}
 	out := compare(known[0], known[1])
 	rest := max(0, len(out)-maxDifferences)
-	return &admin.CompareResponse{Differences: out[:len(out)-rest], Rest: uint32(rest)}, nil
+	return &adminpb.CompareResponse{Differences: out[:len(out)-rest], Rest: uint32(rest)}, nil
 }
 
 // standing is what was known at one time.
 type standing struct {
 	snapshot *world.Snapshot
 	taken    time.Time
-	clusters *admin.ListClustersResponse
-	proxies  *admin.ProxyStatusResponse
-	trust    *admin.TrustStatusResponse
+	clusters *adminpb.ListClustersResponse
+	proxies  *adminpb.ProxyStatusResponse
+	trust    *adminpb.TrustStatusResponse
 }
 
-func standingOf(m *past.Moment) (*standing, error) {
+func standingOf(m *history.Moment) (*standing, error) {
 	out := &standing{snapshot: m.Snapshot, taken: m.At}
 	var err error
-	if out.clusters, err = decoded(m.Clusters, &admin.ListClustersResponse{}); err != nil {
+	if out.clusters, err = decoded(m.Clusters, &adminpb.ListClustersResponse{}); err != nil {
 		return nil, err
 	}
-	if out.proxies, err = decoded(m.Proxies, &admin.ProxyStatusResponse{}); err != nil {
+	if out.proxies, err = decoded(m.Proxies, &adminpb.ProxyStatusResponse{}); err != nil {
 		return nil, err
 	}
-	out.trust, err = decoded(m.Trust, &admin.TrustStatusResponse{})
+	out.trust, err = decoded(m.Trust, &adminpb.TrustStatusResponse{})
 	return out, err
 }
 
@@ -80,15 +80,15 @@ func standingOf(m *past.Moment) (*standing, error) {
 type thing struct{ kind, name, cluster string }
 
 // compare is pure. Of the state only that is looked at in which the two differ.
-func compare(a, b *standing) []*admin.Difference {
+func compare(a, b *standing) []*adminpb.Difference {
 	changed := map[mesh.ServiceName]bool{}
-	for name := range pmap.Diff(a.snapshot.Services, b.snapshot.Services) {
+	for name := range immutable.Diff(a.snapshot.Services, b.snapshot.Services) {
 		changed[name] = true
 	}
-	for name := range pmap.Diff(a.snapshot.Backends, b.snapshot.Backends) {
+	for name := range immutable.Diff(a.snapshot.Backends, b.snapshot.Backends) {
 		changed[name] = true
 	}
-	for name := range pmap.Diff(a.snapshot.Imports, b.snapshot.Imports) {
+	for name := range immutable.Diff(a.snapshot.Imports, b.snapshot.Imports) {
 		changed[name] = true
 	}
 	before, after := a.things(changed), b.things(changed)
@@ -96,7 +96,7 @@ func compare(a, b *standing) []*admin.Difference {
 		a.findings(before)
 		b.findings(after)
 	}
-	for name := range pmap.Diff(a.snapshot.Objects, b.snapshot.Objects) {
+	for name := range immutable.Diff(a.snapshot.Objects, b.snapshot.Objects) {
 		was, is := a.snapshot.Objects.At(name) != nil, b.snapshot.Objects.At(name) != nil
 		object := thing{kind: name.Kind, name: pathOf(name.Namespace, name.Name)}
 		switch {
@@ -111,20 +111,20 @@ func compare(a, b *standing) []*admin.Difference {
 	}
 	all := maps.Clone(before)
 	maps.Copy(all, after)
-	var out []*admin.Difference
+	var out []*adminpb.Difference
 	for t := range all {
 		if before[t] != after[t] {
-			out = append(out, &admin.Difference{Kind: t.kind, Name: t.name, Cluster: t.cluster, Before: before[t], After: after[t]})
+			out = append(out, &adminpb.Difference{Kind: t.kind, Name: t.name, Cluster: t.cluster, Before: before[t], After: after[t]})
 		}
 	}
 	order := []string{kindCluster, kindFederation, kindRoot, kindService, kindEndpoints}
-	rank := func(d *admin.Difference) int {
+	rank := func(d *adminpb.Difference) int {
 		if i := slices.Index(order, d.GetKind()); i >= 0 {
 			return i
 		}
 		return len(order)
 	}
-	slices.SortFunc(out, func(x, y *admin.Difference) int {
+	slices.SortFunc(out, func(x, y *adminpb.Difference) int {
 		return cmp.Or(cmp.Compare(rank(x), rank(y)), cmp.Compare(x.GetKind(), y.GetKind()), cmp.Compare(x.GetName(), y.GetName()), cmp.Compare(x.GetCluster(), y.GetCluster()))
 	})
 	return out

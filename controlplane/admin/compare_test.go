@@ -3,15 +3,15 @@ package admin
 import (
 	"testing"
 
-	"isthmus.dev/isthmus/api/admin"
+	"isthmus.dev/isthmus/api/adminpb"
 	"isthmus.dev/isthmus/controlplane/world"
 )
 
 func TestCompareReportsADrain(t *testing.T) {
 	snapshot := world.Folded{}.Apply().Snapshot()
 	west := func(state string, drained bool) *standing {
-		clusters := []*admin.Cluster{{Name: "west", State: state, Drained: drained}}
-		return &standing{snapshot: snapshot, clusters: &admin.ListClustersResponse{Clusters: clusters}}
+		clusters := []*adminpb.Cluster{{Name: "west", State: state, Drained: drained}}
+		return &standing{snapshot: snapshot, clusters: &adminpb.ListClustersResponse{Clusters: clusters}}
 	}
 	for state, want := range map[string]string{"ready": "drained", "dead": "dead"} {
 		got := compare(west("ready", false), west(state, true))

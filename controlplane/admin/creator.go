@@ -9,7 +9,7 @@ import (
 	"slices"
 	"time"
 
-	"isthmus.dev/isthmus/api/admin"
+	"isthmus.dev/isthmus/api/adminpb"
 	"isthmus.dev/isthmus/federation/join"
 	"isthmus.dev/isthmus/internal/hint"
 	"isthmus.dev/isthmus/trust/observer"
@@ -70,11 +70,11 @@ const revokeObservers = "the admin credential is revoked; revoke the observer cr
 func (c *Config) revokeTokens(ctx context.Context, admins *observer.Book) (failed error) {
 	ctx = context.WithoutCancel(ctx) // the caller may have revoked its own credential
 	for id := range orphanedTokens(c.Federation, admins) {
-		_, err := c.Federation.RevokeToken(ctx, &admin.RevokeTokenRequest{Id: id})
+		_, err := c.Federation.RevokeToken(ctx, &adminpb.RevokeTokenRequest{Id: id})
 		failed = errors.Join(failed, err)
 	}
 	for id := range orphanedTokens(c.Machines, admins) {
-		_, err := c.Machines.RevokeMachineToken(ctx, &admin.RevokeMachineTokenRequest{Id: id})
+		_, err := c.Machines.RevokeMachineToken(ctx, &adminpb.RevokeMachineTokenRequest{Id: id})
 		failed = errors.Join(failed, err)
 	}
 	return hint.Wrap(failed, "repeat the command to revoke the tokens that the credential created")
@@ -94,7 +94,7 @@ func orphanedTokens(service any, admins *observer.Book) (creators map[string]str
 // checkCreator withholds a new token if its creator was revoked meanwhile, because revokeTokens may have missed it.
 func checkCreator(ctx context.Context, response any) (err error) {
 	switch response.(type) {
-	case *admin.CreateTokenResponse, *admin.CreateMachineTokenResponse:
+	case *adminpb.CreateTokenResponse, *adminpb.CreateMachineTokenResponse:
 		if p, remote := remoteFrom(ctx); remote {
 			_, err = p.Credential()
 		}
@@ -106,9 +106,9 @@ func checkCreator(ctx context.Context, response any) (err error) {
 func limitToken(request any, creator observer.Credential) {
 	left := max(int64(time.Until(creator.Ends)/time.Second), 1)
 	switch r := request.(type) {
-	case *admin.CreateTokenRequest:
+	case *adminpb.CreateTokenRequest:
 		r.TtlSeconds = min(cmp.Or(r.TtlSeconds, int64(join.DefaultLife/time.Second)), left)
-	case *admin.CreateMachineTokenRequest:
+	case *adminpb.CreateMachineTokenRequest:
 		r.TtlSeconds = min(r.TtlSeconds, left)
 	}
 }

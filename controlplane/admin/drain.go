@@ -5,7 +5,7 @@ import (
 
 	"isthmus.dev/isthmus/config"
 	"isthmus.dev/isthmus/controlplane/analyze"
-	"isthmus.dev/isthmus/controlplane/internal/drain"
+	"isthmus.dev/isthmus/controlplane/translate/disruption"
 	"isthmus.dev/isthmus/mesh"
 )
 
@@ -33,7 +33,7 @@ func (s *objects) drained(set []config.Object, gone ...mesh.ObjectName) []mesh.F
 	state := s.config.Folded()
 	before := s.config.Plan().Step(state.Snapshot())
 	after := before.Step(analyze.Applied(state, set, gone...).Snapshot())
-	findings := drain.Forecast(before, after).Findings()
+	findings := disruption.Forecast(before, after).Findings()
 	if len(set)+len(gone) > 1 { // the objects take effect together, so no single one is the cause
 		return findings
 	}

@@ -5,7 +5,7 @@ import (
 	"strings"
 	"testing"
 
-	"isthmus.dev/isthmus/api/admin"
+	"isthmus.dev/isthmus/api/adminpb"
 	"isthmus.dev/isthmus/config"
 	"isthmus.dev/isthmus/controlplane/translate"
 	"isthmus.dev/isthmus/controlplane/translate/build"
@@ -24,7 +24,7 @@ func TestApplyWarnsOfConnectionsThatClose(t *testing.T) {
 		t.Helper()
 		policy := "{apiVersion: security.istio.io/v1, kind: AuthorizationPolicy, metadata: {name: " + name + ", namespace: shop}, " +
 			`spec: {action: DENY, rules: [{from: [{source: {namespaces: [other]}}], to: [{operation: {ports: ["` + port + `"]}}]}]}}`
-		response, err := s.Apply(t.Context(), &admin.ApplyRequest{DryRun: dryRun, Files: []*admin.File{{Name: "deny.yaml", Yaml: []byte(policy)}}})
+		response, err := s.Apply(t.Context(), &adminpb.ApplyRequest{DryRun: dryRun, Files: []*adminpb.File{{Name: "deny.yaml", Yaml: []byte(policy)}}})
 		if err != nil || response.GetApplied() == dryRun {
 			t.Fatalf("apply: %v, %v", response, err)
 		}

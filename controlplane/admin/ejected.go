@@ -14,10 +14,10 @@ import (
 	"strconv"
 	"time"
 
-	"isthmus.dev/isthmus/api/admin"
-	"isthmus.dev/isthmus/api/workload"
+	"isthmus.dev/isthmus/api/adminpb"
+	"isthmus.dev/isthmus/api/workloadpb"
 	"isthmus.dev/isthmus/controlplane/explain"
-	"isthmus.dev/isthmus/controlplane/forecast"
+	"isthmus.dev/isthmus/controlplane/explain/forecast"
 	"isthmus.dev/isthmus/mesh"
 )
 
@@ -30,8 +30,8 @@ const (
 
 // ejected says of which endpoints the caller's own Envoy keeps calls away, because they answered badly. Nobody else knows, and it is only
 // asked where calls go elsewhere than they should. One that does not answer leaves the reasons as they are.
-func (s *meshServer) ejected(ctx context.Context, a *explain.Answer, out *admin.ExplainResponse) {
-	apart := func(share *admin.ExplainShare) bool {
+func (s *meshServer) ejected(ctx context.Context, a *explain.Answer, out *adminpb.ExplainResponse) {
+	apart := func(share *adminpb.ExplainShare) bool {
 		return !share.GetChosen() && share.Measured != nil && math.Abs(share.GetMeasured()-share.GetPredicted()) > forecast.MostApart
 	}
 	if s.config.Inspect == nil || !slices.ContainsFunc(out.GetShares(), apart) {
@@ -40,7 +40,7 @@ func (s *meshServer) ejected(ctx context.Context, a *explain.Answer, out *admin.
 	ctx, cancel := context.WithTimeout(ctx, askEnvoy)
 	defer cancel()
 	var page bytes.Buffer
-	err := s.config.Inspect(ctx, mesh.ProxyID{Kind: mesh.Sidecar, Namespace: a.From.Namespace, Instance: a.From.Name}, &workload.Question{Subject: workload.Subject_SUBJECT_HOSTS}, func(part []byte) error {
+	err := s.config.Inspect(ctx, mesh.ProxyID{Kind: mesh.Sidecar, Namespace: a.From.Namespace, Instance: a.From.Name}, &workloadpb.Question{Subject: workloadpb.Subject_SUBJECT_HOSTS}, func(part []byte) error {
 		if page.Len()+len(part) > largestHosts {
 			return errors.New("the response is too large")
 		}

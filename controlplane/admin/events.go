@@ -8,13 +8,13 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
-	"isthmus.dev/isthmus/api/admin"
-	"isthmus.dev/isthmus/controlplane/event"
+	"isthmus.dev/isthmus/api/adminpb"
+	"isthmus.dev/isthmus/controlplane/telemetry/event"
 	"isthmus.dev/isthmus/internal/hint"
 )
 
 // Events tells what has happened, and with watch what happens.
-func (s *meshServer) Events(r *admin.EventsRequest, stream grpc.ServerStreamingServer[admin.Event]) error {
+func (s *meshServer) Events(r *adminpb.EventsRequest, stream grpc.ServerStreamingServer[adminpb.Event]) error {
 	ring := s.config.Events
 	switch {
 	case ring == nil:
@@ -47,13 +47,13 @@ func (s *meshServer) Events(r *admin.EventsRequest, stream grpc.ServerStreamingS
 }
 
 // asked tells whether an event is one of those that are asked for.
-func asked(r *admin.EventsRequest, e *event.Event) bool {
+func asked(r *adminpb.EventsRequest, e *event.Event) bool {
 	return (r.GetType() == "" || r.GetType() == string(e.Type)) && (r.GetNamespace() == "" || r.GetNamespace() == e.Object.Namespace) &&
 		(r.GetName() == "" || r.GetName() == e.Object.Name)
 }
 
-func newEvent(e *event.Event) *admin.Event {
-	return &admin.Event{
+func newEvent(e *event.Event) *adminpb.Event {
+	return &adminpb.Event{
 		Id: e.ID, Type: string(e.Type), Reason: string(e.Reason), Object: e.About(), Message: e.Message, Cluster: string(e.Cluster),
 		Count: e.Count, FirstUnixMs: e.First.UnixMilli(), LastUnixMs: e.Last.UnixMilli(),
 	}

@@ -12,8 +12,8 @@ import (
 	"google.golang.org/grpc"
 	"google.golang.org/protobuf/proto"
 
-	"isthmus.dev/isthmus/api/admin"
-	"isthmus.dev/isthmus/controlplane/event"
+	"isthmus.dev/isthmus/api/adminpb"
+	"isthmus.dev/isthmus/controlplane/telemetry/event"
 	"isthmus.dev/isthmus/internal/hint"
 	"isthmus.dev/isthmus/mesh"
 )
@@ -22,11 +22,11 @@ import (
 type heard struct {
 	grpc.ServerStream
 	ctx  context.Context
-	take func(*admin.Event)
+	take func(*adminpb.Event)
 }
 
-func (h *heard) Context() context.Context  { return h.ctx }
-func (h *heard) Send(e *admin.Event) error { h.take(e); return nil }
+func (h *heard) Context() context.Context    { return h.ctx }
+func (h *heard) Send(e *adminpb.Event) error { h.take(e); return nil }
 
 func TestEvents(t *testing.T) {
 	ring := event.NewRing(time.Now())
@@ -40,22 +40,22 @@ func TestEvents(t *testing.T) {
 	s := &meshServer{config: Config{Events: ring}}
 	for _, test := range []struct {
 		why     string
-		request *admin.EventsRequest
+		request *adminpb.EventsRequest
 		want    []string
 	}{
-		{"all, the newest last", &admin.EventsRequest{}, []string{"Service shop/web", "Cluster west", "Service hr/payroll"}},
-		{"of a type", &admin.EventsRequest{Type: "Warning"}, []string{"Cluster west"}},
-		{"of a namespace", &admin.EventsRequest{Namespace: "hr"}, []string{"Service hr/payroll"}},
-		{"by name", &admin.EventsRequest{Name: "web"}, []string{"Service shop/web"}},
-		{"of the last minutes", &admin.EventsRequest{SinceMs: 600_000}, []string{"Service hr/payroll"}},
+		{"all, the newest last", &adminpb.EventsRequest{}, []string{"Service shop/web", "Cluster west", "Service hr/payroll"}},
+		{"of a type", &adminpb.EventsRequest{Type: "Warning"}, []string{"Cluster west"}},
+		{"of a namespace", &adminpb.EventsRequest{Namespace: "hr"}, []string{"Service hr/payroll"}},
+		{"by name", &adminpb.EventsRequest{Name: "web"}, []string{"Service shop/web"}},
+		{"of the last minutes", &adminpb.EventsRequest{SinceMs: 600_000}, []string{"Service hr/payroll"}},
 	} {
 		var got []string
-		err := s.Events(test.request, &heard{ctx: t.Context(), take: func(e *admin.Event) { got = append(got, e.GetObject()) }})
+		err := s.Events(test.request, &heard{ctx: t.Context(), take: func(e *adminpb.Event) { got = append(got, e.GetObject()) }})
 		if err != nil || !slices.Equal(got, test.want) {
 			t.Errorf("%s: %q, %v, want %q", test.why, got, err, test.want)
 		}
 	}
-	for _, wrong := range []*admin.EventsRequest{{Type: "Error"}, {SinceMs: -1}} {
+	for _, wrong := range []*adminpb.EventsRequest{{Type: "Error"}, {SinceMs: -1}} {
 		if err := s.Events(wrong, &heard{ctx: t.Context()}); hint.CodeOf(err) != "usage" {
 			t.Errorf("%v: %v", wrong, err)
 		}
@@ -70,7 +70,7 @@ func TestEventsWatch(t *testing.T) {
 	ctx, cancel := context.WithCancel(t.Context())
 	defer cancel()
 	var got []string
-	err := (&meshServer{config: Config{Events: ring}}).Events(&admin.EventsRequest{Watch: true}, &heard{ctx: ctx, take: func(e *admin.Event) {
+	err := (&meshServer{config: Config{Events: ring}}).Events(&adminpb.EventsRequest{Watch: true}, &heard{ctx: ctx, take: func(e *adminpb.Event) {
 		if got = append(got, fmt.Sprint(e.GetObject(), " ", e.GetCount())); len(got) == 3 {
 			cancel()
 			return
@@ -91,7 +91,7 @@ func TestManyEvents(t *testing.T) {
 	}
 	events, bytes, last := 0, 0, ""
 	s := &meshServer{config: Config{Events: ring}}
-	err := s.Events(&admin.EventsRequest{}, &heard{ctx: t.Context(), take: func(e *admin.Event) {
+	err := s.Events(&adminpb.EventsRequest{}, &heard{ctx: t.Context(), take: func(e *adminpb.Event) {
 		events, bytes, last = events+1, bytes+proto.Size(e), e.GetObject()
 	}})
 	if err != nil || events < 1000 || events > 5000 || bytes > 2<<20 || last != "Service shop/19999" {

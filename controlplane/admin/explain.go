@@ -9,7 +9,7 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
-	"isthmus.dev/isthmus/api/admin"
+	"isthmus.dev/isthmus/api/adminpb"
 	"isthmus.dev/isthmus/config"
 	"isthmus.dev/isthmus/controlplane/explain"
 	"isthmus.dev/isthmus/internal/hint"
@@ -17,7 +17,7 @@ import (
 )
 
 // Explain says what becomes of a call, now or after changes, or what became of it. It reads, and changes nothing.
-func (s *meshServer) Explain(ctx context.Context, request *admin.ExplainRequest) (*admin.ExplainResponse, error) {
+func (s *meshServer) Explain(ctx context.Context, request *adminpb.ExplainRequest) (*adminpb.ExplainResponse, error) {
 	if s.config.Folded == nil || s.config.Plan == nil {
 		return s.UnimplementedMeshServer.Explain(ctx, request)
 	}
@@ -61,7 +61,7 @@ func (s *meshServer) Explain(ctx context.Context, request *admin.ExplainRequest)
 }
 
 // changed is the mesh as it is, and as it would be.
-func (s *meshServer) changed(ctx context.Context, wire []*admin.ExplainChange, namespace string) (before, after explain.Mesh, err error) {
+func (s *meshServer) changed(ctx context.Context, wire []*adminpb.ExplainChange, namespace string) (before, after explain.Mesh, err error) {
 	state, plan := s.config.Folded(), s.config.Plan()
 	changes, err := changesOf(wire)
 	if err != nil {
@@ -93,7 +93,7 @@ func asStatus(err error) error {
 	return hint.Wrap(hint.Code(status.Error(code, err.Error()), hint.CodeOf(err)), hint.Of(err))
 }
 
-func changesOf(all []*admin.ExplainChange) ([]explain.Change, error) {
+func changesOf(all []*adminpb.ExplainChange) ([]explain.Change, error) {
 	var out []explain.Change
 	for _, c := range all {
 		change, err := explain.ParseChange(c.GetText())
@@ -133,7 +133,7 @@ func claimsOf(text string) (map[string]any, error) {
 	return out, nil
 }
 
-func callOf(r *admin.ExplainRequest) explain.Call {
+func callOf(r *adminpb.ExplainRequest) explain.Call {
 	call := explain.Call{
 		From: r.GetFrom(), Namespace: namespaceOf(r.GetNamespace()), Account: r.GetAccount(), Host: r.GetHost(), Port: r.GetPort(),
 		Path: r.GetPath(), Method: r.GetMethod(),
@@ -144,20 +144,20 @@ func callOf(r *admin.ExplainRequest) explain.Call {
 	return call
 }
 
-func wireAnswer(a *explain.Answer) *admin.ExplainResponse {
-	out := &admin.ExplainResponse{From: cmp.Or(a.Outside, a.From.Name+"."+a.From.Namespace), Host: string(a.Host), Port: a.Port, Path: a.Path, Verdict: string(a.Verdict)}
+func wireAnswer(a *explain.Answer) *adminpb.ExplainResponse {
+	out := &adminpb.ExplainResponse{From: cmp.Or(a.Outside, a.From.Name+"."+a.From.Namespace), Host: string(a.Host), Port: a.Port, Path: a.Path, Verdict: string(a.Verdict)}
 	for _, s := range a.Steps {
-		step := &admin.ExplainStep{Step: string(s.Step), Decision: s.Decision, Reason: s.Reason,
+		step := &adminpb.ExplainStep{Step: string(s.Step), Decision: s.Decision, Reason: s.Reason,
 			Object: s.Origin.Object, Path: s.Origin.Path, File: s.Origin.File, Line: int32(s.Origin.Line)}
 		for _, r := range s.Rejected {
-			step.Rejected = append(step.Rejected, &admin.ExplainRejected{Object: r.Object, Reason: r.Reason})
+			step.Rejected = append(step.Rejected, &adminpb.ExplainRejected{Object: r.Object, Reason: r.Reason})
 		}
 		out.Steps = append(out.Steps, step)
 	}
 	for _, s := range a.Shares {
-		share := &admin.ExplainShare{Cluster: string(s.Cluster), Zone: s.Zone, Subset: s.Subset, Host: string(s.Host), Predicted: s.Predicted, Chosen: a.Chosen}
+		share := &adminpb.ExplainShare{Cluster: string(s.Cluster), Zone: s.Zone, Subset: s.Subset, Host: string(s.Host), Predicted: s.Predicted, Chosen: a.Chosen}
 		for _, e := range s.Endpoints {
-			share.Endpoints = append(share.Endpoints, &admin.ExplainEndpoint{
+			share.Endpoints = append(share.Endpoints, &adminpb.ExplainEndpoint{
 				Name: e.Name, Healthy: e.Healthy, Weight: e.Weight, Priority: e.Priority, Excluded: e.Excluded, Idle: e.Idle,
 			})
 		}

@@ -8,7 +8,7 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
-	"isthmus.dev/isthmus/api/admin"
+	"isthmus.dev/isthmus/api/adminpb"
 	"isthmus.dev/isthmus/api/rpc/adminrpc"
 	"isthmus.dev/isthmus/config"
 	"isthmus.dev/isthmus/controlplane/translate"
@@ -79,7 +79,7 @@ func explainer(t *testing.T, state world.Folded) adminrpc.MeshServer {
 
 func TestExplain(t *testing.T) {
 	s := explainer(t, ratings(t))
-	request := &admin.ExplainRequest{From: "ratings-a.shop", Host: "ratings", Path: "/", Changes: []*admin.ExplainChange{{Text: "weight:shop/ratings:b=60"}}}
+	request := &adminpb.ExplainRequest{From: "ratings-a.shop", Host: "ratings", Path: "/", Changes: []*adminpb.ExplainChange{{Text: "weight:shop/ratings:b=60"}}}
 	answer, err := s.Explain(t.Context(), request)
 	if err != nil {
 		t.Fatal(err)
@@ -101,17 +101,17 @@ func TestExplainRefuses(t *testing.T) {
 	tests := []struct {
 		why     string
 		server  adminrpc.MeshServer
-		request *admin.ExplainRequest
+		request *adminpb.ExplainRequest
 		code    string
 		kind    codes.Code
 	}{
-		{"no such workload", explainer(t, state), &admin.ExplainRequest{From: "x", Host: "ratings"}, "no_such_workload", codes.NotFound},
-		{"no such host", explainer(t, state), &admin.ExplainRequest{From: "ratings-a.shop", Host: "x"}, "no_such_host", codes.NotFound},
-		{"a change that is none", explainer(t, state), &admin.ExplainRequest{Changes: []*admin.ExplainChange{{Text: "x"}}}, "usage", codes.InvalidArgument},
-		{"a rule that is not there", explainer(t, state), &admin.ExplainRequest{Changes: []*admin.ExplainChange{{Text: "weight:shop/x:a=1"}}}, "no_such_object", codes.NotFound},
-		{"a file with an error", explainer(t, state), &admin.ExplainRequest{Changes: []*admin.ExplainChange{{Text: "file:x", Yaml: []byte("a: [")}}}, "findings", codes.InvalidArgument},
-		{"alone", explainer(t, world.Folded{}), &admin.ExplainRequest{}, "alone", codes.FailedPrecondition},
-		{"nobody to ask", &meshServer{}, &admin.ExplainRequest{}, "", codes.Unimplemented},
+		{"no such workload", explainer(t, state), &adminpb.ExplainRequest{From: "x", Host: "ratings"}, "no_such_workload", codes.NotFound},
+		{"no such host", explainer(t, state), &adminpb.ExplainRequest{From: "ratings-a.shop", Host: "x"}, "no_such_host", codes.NotFound},
+		{"a change that is none", explainer(t, state), &adminpb.ExplainRequest{Changes: []*adminpb.ExplainChange{{Text: "x"}}}, "usage", codes.InvalidArgument},
+		{"a rule that is not there", explainer(t, state), &adminpb.ExplainRequest{Changes: []*adminpb.ExplainChange{{Text: "weight:shop/x:a=1"}}}, "no_such_object", codes.NotFound},
+		{"a file with an error", explainer(t, state), &adminpb.ExplainRequest{Changes: []*adminpb.ExplainChange{{Text: "file:x", Yaml: []byte("a: [")}}}, "findings", codes.InvalidArgument},
+		{"alone", explainer(t, world.Folded{}), &adminpb.ExplainRequest{}, "alone", codes.FailedPrecondition},
+		{"nobody to ask", &meshServer{}, &adminpb.ExplainRequest{}, "", codes.Unimplemented},
 	}
 	for _, test := range tests {
 		t.Run(test.why, func(t *testing.T) {

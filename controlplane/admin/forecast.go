@@ -7,16 +7,16 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
-	"isthmus.dev/isthmus/api/admin"
+	"isthmus.dev/isthmus/api/adminpb"
 	"isthmus.dev/isthmus/controlplane/explain"
-	"isthmus.dev/isthmus/controlplane/forecast"
-	"isthmus.dev/isthmus/controlplane/stat"
+	"isthmus.dev/isthmus/controlplane/explain/forecast"
+	"isthmus.dev/isthmus/controlplane/telemetry/stat"
 	"isthmus.dev/isthmus/internal/hint"
 	"isthmus.dev/isthmus/mesh"
 )
 
 // Forecast says where the calls of now would go after changes. It reads, and changes nothing.
-func (s *meshServer) Forecast(ctx context.Context, r *admin.ForecastRequest) (*admin.ForecastResponse, error) {
+func (s *meshServer) Forecast(ctx context.Context, r *adminpb.ForecastRequest) (*adminpb.ForecastResponse, error) {
 	if s.config.Folded == nil || s.config.Plan == nil {
 		return s.UnimplementedMeshServer.Forecast(ctx, r)
 	}
@@ -38,19 +38,19 @@ func (s *meshServer) Forecast(ctx context.Context, r *admin.ForecastRequest) (*a
 	seen := stat.Seen{Now: now, Window: s.config.Traffic.Window(now, window), Apart: apart}
 	f := forecast.Of(before, after, seen.Window)
 	answers := answered(seen)
-	out := &admin.ForecastResponse{Rest: uint32(f.Rest)}
+	out := &adminpb.ForecastResponse{Rest: uint32(f.Rest)}
 	for _, e := range f.Edges {
-		out.Edges = append(out.Edges, &admin.ForecastEdge{Namespace: e.Namespace, Workload: e.Workload, Host: string(e.Host), Cluster: string(e.Cluster), Before: e.Before, After: e.After,
+		out.Edges = append(out.Edges, &adminpb.ForecastEdge{Namespace: e.Namespace, Workload: e.Workload, Host: string(e.Host), Cluster: string(e.Cluster), Before: e.Before, After: e.After,
 			OpenBefore: e.OpenBefore, OpenAfter: e.OpenAfter})
 	}
 	for _, c := range f.Clusters {
-		out.Clusters = append(out.Clusters, &admin.ForecastCluster{Name: string(c.Name), Before: c.Before, After: c.After, Factor: c.Factor(answers[c.Name])})
+		out.Clusters = append(out.Clusters, &adminpb.ForecastCluster{Name: string(c.Name), Before: c.Before, After: c.After, Factor: c.Factor(answers[c.Name])})
 	}
 	for _, h := range f.Unserved {
 		out.Unserved = append(out.Unserved, string(h))
 	}
 	for _, c := range f.Refused {
-		out.Refused = append(out.Refused, &admin.ForecastRefused{Namespace: c.Namespace, Workload: c.Workload, Host: string(c.Host), Reason: c.Reason})
+		out.Refused = append(out.Refused, &adminpb.ForecastRefused{Namespace: c.Namespace, Workload: c.Workload, Host: string(c.Host), Reason: c.Reason})
 	}
 	return out, nil
 }

@@ -7,7 +7,7 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
-	"isthmus.dev/isthmus/api/admin"
+	"isthmus.dev/isthmus/api/adminpb"
 	"isthmus.dev/isthmus/controlplane/telemetry"
 	"isthmus.dev/isthmus/internal/hint"
 )
@@ -58,7 +58,7 @@ func (m *moment) estimated() bool {
 }
 
 // marked adds the warning of Prometheus to a response.
-func (m *moment) marked(r *admin.StatResponse) *admin.StatResponse {
+func (m *moment) marked(r *adminpb.StatResponse) *adminpb.StatResponse {
 	if history, is := m.traffic.(recorded); is {
 		r.Warning = history.window.Warning
 	}

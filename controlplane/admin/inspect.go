@@ -9,29 +9,28 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
-	"isthmus.dev/isthmus/api/admin"
-	"isthmus.dev/isthmus/api/workload"
+	"isthmus.dev/isthmus/api/adminpb"
+	"isthmus.dev/isthmus/api/workloadpb"
 	"isthmus.dev/isthmus/internal/hint"
-	"isthmus.dev/isthmus/internal/nearest"
 	"isthmus.dev/isthmus/mesh"
 )
 
 // Inspect puts a question to the agent of a proxy and calls take with one part of the answer after the other.
-type Inspect func(ctx context.Context, proxy mesh.ProxyID, question *workload.Question, take func([]byte) error) error
+type Inspect func(ctx context.Context, proxy mesh.ProxyID, question *workloadpb.Question, take func([]byte) error) error
 
 // subjects are what InspectProxyRequest may be about.
-var subjects = map[string]workload.Subject{
-	"all": workload.Subject_SUBJECT_ALL, "bootstrap": workload.Subject_SUBJECT_BOOTSTRAP, "clusters": workload.Subject_SUBJECT_CLUSTERS,
-	"listeners": workload.Subject_SUBJECT_LISTENERS, "routes": workload.Subject_SUBJECT_ROUTES, "endpoints": workload.Subject_SUBJECT_ENDPOINTS,
-	"secrets": workload.Subject_SUBJECT_SECRETS, "hosts": workload.Subject_SUBJECT_HOSTS, "loggers": workload.Subject_SUBJECT_LOGGERS,
-	"stats": workload.Subject_SUBJECT_STATS, "server": workload.Subject_SUBJECT_SERVER,
+var subjects = map[string]workloadpb.Subject{
+	"all": workloadpb.Subject_SUBJECT_ALL, "bootstrap": workloadpb.Subject_SUBJECT_BOOTSTRAP, "clusters": workloadpb.Subject_SUBJECT_CLUSTERS,
+	"listeners": workloadpb.Subject_SUBJECT_LISTENERS, "routes": workloadpb.Subject_SUBJECT_ROUTES, "endpoints": workloadpb.Subject_SUBJECT_ENDPOINTS,
+	"secrets": workloadpb.Subject_SUBJECT_SECRETS, "hosts": workloadpb.Subject_SUBJECT_HOSTS, "loggers": workloadpb.Subject_SUBJECT_LOGGERS,
+	"stats": workloadpb.Subject_SUBJECT_STATS, "server": workloadpb.Subject_SUBJECT_SERVER,
 }
 
 // maxLevels bounds the levels of one request: Envoy has some 120 loggers.
 const maxLevels = 256
 
 // InspectProxy asks a proxy about its Envoy, and passes the answer on as it comes.
-func (s *meshServer) InspectProxy(r *admin.InspectProxyRequest, stream grpc.ServerStreamingServer[admin.InspectProxyPart]) error {
+func (s *meshServer) InspectProxy(r *adminpb.InspectProxyRequest, stream grpc.ServerStreamingServer[adminpb.InspectProxyPart]) error {
 	if s.config.Inspect == nil || s.config.Proxies == nil {
 		return status.Error(codes.Unimplemented, "this control plane does not support proxy inspection")
 	}
@@ -39,7 +38,7 @@ func (s *meshServer) InspectProxy(r *admin.InspectProxyRequest, stream grpc.Serv
 	switch {
 	case !ok:
 		return status.Errorf(codes.InvalidArgument, "unknown proxy inspection subject %q", r.GetSubject())
-	case len(r.GetLevels()) > 0 && subject != workload.Subject_SUBJECT_LOGGERS:
+	case len(r.GetLevels()) > 0 && subject != workloadpb.Subject_SUBJECT_LOGGERS:
 		return status.Error(codes.InvalidArgument, "log levels can be set only in a logging request")
 	case len(r.GetLevels()) > maxLevels:
 		return status.Errorf(codes.InvalidArgument, "too many log levels: %d (limit %d)", len(r.GetLevels()), maxLevels)
@@ -48,9 +47,9 @@ func (s *meshServer) InspectProxy(r *admin.InspectProxyRequest, stream grpc.Serv
 	if err != nil {
 		return err
 	}
-	question := &workload.Question{Subject: subject, Levels: r.GetLevels()}
+	question := &workloadpb.Question{Subject: subject, Levels: r.GetLevels()}
 	return s.config.Inspect(stream.Context(), proxy, question, func(part []byte) error {
-		return stream.Send(&admin.InspectProxyPart{Gzip: part})
+		return stream.Send(&adminpb.InspectProxyPart{Gzip: part})
 	})
 }
 
@@ -70,7 +69,7 @@ func (s *meshServer) proxy(name mesh.WorkloadName) (mesh.ProxyID, error) {
 	asked := name.Name + "." + name.Namespace
 	err := hint.Code(status.Errorf(codes.NotFound, "proxy %s not found in this cluster", asked), "not_found")
 	slices.Sort(known)
-	if like := nearest.Of(asked, known, 3); len(like) > 0 {
+	if like := hint.Nearest(asked, known, 3); len(like) > 0 {
 		return mesh.ProxyID{}, hint.Wrapf(err, "did you mean %s? List the proxies with isthmus proxy status", strings.Join(like, ", "))
 	}
 	return mesh.ProxyID{}, hint.Wrap(err, "use the form NAME.NAMESPACE; list the proxies with isthmus proxy status")

@@ -14,13 +14,13 @@ import (
 	"google.golang.org/grpc/credentials/insecure"
 	"google.golang.org/grpc/status"
 
-	"isthmus.dev/isthmus/api/admin"
+	"isthmus.dev/isthmus/api/adminpb"
 	"isthmus.dev/isthmus/api/rpc/adminrpc"
-	"isthmus.dev/isthmus/api/workload"
+	"isthmus.dev/isthmus/api/rpc/rpcerror"
+	"isthmus.dev/isthmus/api/workloadpb"
 	"isthmus.dev/isthmus/controlplane/world"
 	"isthmus.dev/isthmus/internal/hint"
-	"isthmus.dev/isthmus/internal/hint/wire"
-	"isthmus.dev/isthmus/internal/unixsocket"
+	"isthmus.dev/isthmus/internal/netlisten"
 	"isthmus.dev/isthmus/mesh"
 )
 
@@ -33,17 +33,17 @@ func inspecting(t *testing.T, inspect Inspect) adminrpc.MeshClient {
 	}
 	snapshot := world.Folded{}.Apply(seen...).Snapshot()
 	socket := filepath.Join(shortDir(t), "admin.sock")
-	listener, err := unixsocket.Listen(socket)
+	listener, err := netlisten.Private(socket)
 	if err != nil {
 		t.Fatal(err)
 	}
-	s := New(Config{Snapshot: func() *world.Snapshot { return snapshot }, Inspect: inspect, Proxies: func() []*admin.Proxy {
-		return []*admin.Proxy{{Instance: "isthmus-system/gateway", Kind: "gateway"}, {Instance: "shop/reviews-v1-1", Kind: "sidecar"}, {Instance: "shop/reviews-v1-2", Kind: "sidecar"}}
+	s := New(Config{Snapshot: func() *world.Snapshot { return snapshot }, Inspect: inspect, Proxies: func() []*adminpb.Proxy {
+		return []*adminpb.Proxy{{Instance: "isthmus-system/gateway", Kind: "gateway"}, {Instance: "shop/reviews-v1-1", Kind: "sidecar"}, {Instance: "shop/reviews-v1-2", Kind: "sidecar"}}
 	}})
 	ctx, cancel := context.WithCancel(t.Context())
 	ended := make(chan error)
 	go func() { ended <- s.Serve(ctx, listener) }()
-	conn, err := grpc.NewClient("unix:"+socket, append(wire.ClientOptions(), grpc.WithTransportCredentials(insecure.NewCredentials()))...)
+	conn, err := grpc.NewClient("unix:"+socket, append(rpcerror.ClientOptions(), grpc.WithTransportCredentials(insecure.NewCredentials()))...)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -59,7 +59,7 @@ func inspecting(t *testing.T, inspect Inspect) adminrpc.MeshClient {
 
 // TestInspectProxy: a proxy is found by its name, asked, and its answer passed on part by part, its reason as it is.
 func TestInspectProxy(t *testing.T) {
-	client := inspecting(t, func(_ context.Context, proxy mesh.ProxyID, q *workload.Question, take func([]byte) error) error {
+	client := inspecting(t, func(_ context.Context, proxy mesh.ProxyID, q *workloadpb.Question, take func([]byte) error) error {
 		if proxy.Instance == "never-seen" {
 			return hint.Wrap(hint.Code(errors.New("away"), "proxy_away"), "wait")
 		}
@@ -70,22 +70,22 @@ func TestInspectProxy(t *testing.T) {
 	})
 	tests := []struct {
 		why     string
-		request *admin.InspectProxyRequest
+		request *adminpb.InspectProxyRequest
 		want    string // the answer
 		code    string // of the error, its kind where it has none
 		hint    string // a part of it
 	}{
-		{"a sidecar", &admin.InspectProxyRequest{Namespace: "shop", Name: "reviews-v1-2", Subject: "clusters"}, "sidecar shop/reviews-v1-2 SUBJECT_CLUSTERS map[]", "", ""},
-		{"a gateway", &admin.InspectProxyRequest{Namespace: "isthmus-system", Name: "gateway", Subject: "hosts"}, "gateway isthmus-system/gateway SUBJECT_HOSTS map[]", "", ""},
-		{"levels", &admin.InspectProxyRequest{Namespace: "shop", Name: "reviews-v1-1", Subject: "loggers", Levels: map[string]string{"http": "debug"}},
+		{"a sidecar", &adminpb.InspectProxyRequest{Namespace: "shop", Name: "reviews-v1-2", Subject: "clusters"}, "sidecar shop/reviews-v1-2 SUBJECT_CLUSTERS map[]", "", ""},
+		{"a gateway", &adminpb.InspectProxyRequest{Namespace: "isthmus-system", Name: "gateway", Subject: "hosts"}, "gateway isthmus-system/gateway SUBJECT_HOSTS map[]", "", ""},
+		{"levels", &adminpb.InspectProxyRequest{Namespace: "shop", Name: "reviews-v1-1", Subject: "loggers", Levels: map[string]string{"http": "debug"}},
 			"sidecar shop/reviews-v1-1 SUBJECT_LOGGERS map[http:debug]", "", ""},
-		{"one that is registered and was never connected", &admin.InspectProxyRequest{Namespace: "shop", Name: "never-seen", Subject: "all"}, "", "proxy_away", "wait"},
-		{"one that does not exist", &admin.InspectProxyRequest{Namespace: "shop", Name: "reviews", Subject: "all"}, "", "not_found", "did you mean reviews-v1-1.shop, reviews-v1-2.shop?"},
-		{"in another namespace", &admin.InspectProxyRequest{Namespace: "default", Name: "gateway", Subject: "all"}, "", "not_found", "did you mean gateway.isthmus-system?"},
-		{"like none", &admin.InspectProxyRequest{Namespace: "web", Name: "frontend", Subject: "all"}, "", "not_found", "use the form NAME.NAMESPACE"},
-		{"a subject that does not exist", &admin.InspectProxyRequest{Namespace: "shop", Name: "reviews-v1-1", Subject: "nothing"}, "", codes.InvalidArgument.String(), ""},
-		{"levels of clusters", &admin.InspectProxyRequest{Namespace: "shop", Name: "reviews-v1-1", Subject: "clusters", Levels: map[string]string{"": "debug"}}, "", codes.InvalidArgument.String(), ""},
-		{"levels without end", &admin.InspectProxyRequest{Namespace: "shop", Name: "reviews-v1-1", Subject: "loggers", Levels: manyLevels(maxLevels + 1)}, "", codes.InvalidArgument.String(), ""},
+		{"one that is registered and was never connected", &adminpb.InspectProxyRequest{Namespace: "shop", Name: "never-seen", Subject: "all"}, "", "proxy_away", "wait"},
+		{"one that does not exist", &adminpb.InspectProxyRequest{Namespace: "shop", Name: "reviews", Subject: "all"}, "", "not_found", "did you mean reviews-v1-1.shop, reviews-v1-2.shop?"},
+		{"in another namespace", &adminpb.InspectProxyRequest{Namespace: "default", Name: "gateway", Subject: "all"}, "", "not_found", "did you mean gateway.isthmus-system?"},
+		{"like none", &adminpb.InspectProxyRequest{Namespace: "web", Name: "frontend", Subject: "all"}, "", "not_found", "use the form NAME.NAMESPACE"},
+		{"a subject that does not exist", &adminpb.InspectProxyRequest{Namespace: "shop", Name: "reviews-v1-1", Subject: "nothing"}, "", codes.InvalidArgument.String(), ""},
+		{"levels of clusters", &adminpb.InspectProxyRequest{Namespace: "shop", Name: "reviews-v1-1", Subject: "clusters", Levels: map[string]string{"": "debug"}}, "", codes.InvalidArgument.String(), ""},
+		{"levels without end", &adminpb.InspectProxyRequest{Namespace: "shop", Name: "reviews-v1-1", Subject: "loggers", Levels: manyLevels(maxLevels + 1)}, "", codes.InvalidArgument.String(), ""},
 	}
 	for _, test := range tests {
 		got, err := inspectAll(t, client, test.request)
@@ -110,7 +110,7 @@ func manyLevels(n int) map[string]string {
 	return out
 }
 
-func inspectAll(t *testing.T, client adminrpc.MeshClient, r *admin.InspectProxyRequest) (string, error) {
+func inspectAll(t *testing.T, client adminrpc.MeshClient, r *adminpb.InspectProxyRequest) (string, error) {
 	t.Helper()
 	stream, err := client.InspectProxy(t.Context(), r)
 	if err != nil {
@@ -122,7 +122,7 @@ func inspectAll(t *testing.T, client adminrpc.MeshClient, r *admin.InspectProxyR
 		if errors.Is(err, io.EOF) {
 			return all.String(), nil
 		} else if err != nil {
-			return "", wire.Error(err)
+			return "", rpcerror.Error(err)
 		}
 		all.Write(part.GetGzip())
 	}

@@ -9,9 +9,9 @@ import (
 	"google.golang.org/grpc/status"
 	"google.golang.org/protobuf/proto"
 
-	"isthmus.dev/isthmus/api/admin"
-	"isthmus.dev/isthmus/controlplane/past"
+	"isthmus.dev/isthmus/api/adminpb"
 	"isthmus.dev/isthmus/controlplane/telemetry"
+	"isthmus.dev/isthmus/controlplane/telemetry/history"
 	"isthmus.dev/isthmus/controlplane/world"
 	"isthmus.dev/isthmus/federation/gossip"
 	"isthmus.dev/isthmus/internal/hint"
@@ -23,8 +23,8 @@ import (
 type moment struct {
 	snapshot *world.Snapshot
 	traffic  Traffic
-	then     *past.Moment // nil: the present
-	at       time.Time    // if then is set
+	then     *history.Moment // nil: the present
+	at       time.Time       // if then is set
 }
 
 // dated is a question that can be about the past.
@@ -39,7 +39,7 @@ func (c *Config) moment(about dated) (*moment, error) {
 	switch {
 	case c.Past == nil:
 		return nil, status.Error(codes.Unimplemented, "this control plane keeps no history")
-	case at.After(now.Add(past.Finest)):
+	case at.After(now.Add(history.Finest)):
 		return nil, hint.Wrap(hint.Code(status.Errorf(codes.InvalidArgument, "%s is in the future", at.UTC().Format(time.RFC3339)), "usage"), "the control plane's current time is "+now.UTC().Format(time.RFC3339))
 	}
 	then, err := c.Past.At(at)
@@ -49,7 +49,7 @@ func (c *Config) moment(about dated) (*moment, error) {
 	m := &moment{snapshot: then.Snapshot, then: then, at: at}
 	if c.Traffic != nil {
 		answered := map[mesh.ClusterName]bool{selfOf(then.Snapshot): true}
-		members, err := decoded(then.Clusters, &admin.ListClustersResponse{})
+		members, err := decoded(then.Clusters, &adminpb.ListClustersResponse{})
 		if err != nil {
 			return nil, err
 		}
@@ -112,33 +112,33 @@ func decoded[M proto.Message](encoded []byte, into M) (M, error) {
 }
 
 // ListClusters is the federation's, or what it was.
-func (f federation) ListClusters(ctx context.Context, r *admin.ListClustersRequest) (*admin.ListClustersResponse, error) {
+func (f federation) ListClusters(ctx context.Context, r *adminpb.ListClustersRequest) (*adminpb.ListClustersResponse, error) {
 	m, err := f.config.moment(r)
 	if err != nil || m.then == nil {
 		return ask(ctx, err, r, f.Federation.ListClusters)
 	}
-	return decoded(m.then.Clusters, &admin.ListClustersResponse{})
+	return decoded(m.then.Clusters, &adminpb.ListClustersResponse{})
 }
 
 // TrustStatus is the federation's, or what it was.
-func (s *trustServer) TrustStatus(ctx context.Context, r *admin.TrustStatusRequest) (*admin.TrustStatusResponse, error) {
+func (s *trustServer) TrustStatus(ctx context.Context, r *adminpb.TrustStatusRequest) (*adminpb.TrustStatusResponse, error) {
 	m, err := s.config.moment(r)
 	if err != nil || m.then == nil {
 		return ask(ctx, err, r, s.Trust.TrustStatus)
 	}
-	return decoded(m.then.Trust, &admin.TrustStatusResponse{})
+	return decoded(m.then.Trust, &adminpb.TrustStatusResponse{})
 }
 
 // ProxyStatus shows what each proxy has taken. Of the past it is known whether it was connected, and what it refused.
-func (s *meshServer) ProxyStatus(_ context.Context, r *admin.ProxyStatusRequest) (*admin.ProxyStatusResponse, error) {
+func (s *meshServer) ProxyStatus(_ context.Context, r *adminpb.ProxyStatusRequest) (*adminpb.ProxyStatusResponse, error) {
 	m, err := s.config.moment(r)
 	if err != nil {
 		return nil, err
 	}
 	if m.then != nil {
-		return decoded(m.then.Proxies, &admin.ProxyStatusResponse{})
+		return decoded(m.then.Proxies, &adminpb.ProxyStatusResponse{})
 	}
-	response := &admin.ProxyStatusResponse{}
+	response := &adminpb.ProxyStatusResponse{}
 	if s.config.Proxies != nil {
 		response.Proxies = s.config.Proxies()
 	}
@@ -154,13 +154,13 @@ func ask[Q, A any](ctx context.Context, err error, question Q, of func(context.C
 }
 
 // Past says which times can be asked about.
-func (s *meshServer) Past(context.Context, *admin.PastRequest) (*admin.PastResponse, error) {
+func (s *meshServer) Past(context.Context, *adminpb.PastRequest) (*adminpb.PastResponse, error) {
 	if s.config.Past == nil {
 		return nil, status.Error(codes.Unimplemented, "this control plane keeps no history")
 	}
 	now := time.Now()
 	size := s.config.Past.Size(now)
-	out := &admin.PastResponse{NowUnixMs: now.UnixMilli(), FromUnixMs: now.UnixMilli(), Moments: uint32(size.Moments), Bytes: uint64(size.Bytes), Thinned: size.Thinned}
+	out := &adminpb.PastResponse{NowUnixMs: now.UnixMilli(), FromUnixMs: now.UnixMilli(), Moments: uint32(size.Moments), Bytes: uint64(size.Bytes), Thinned: size.Thinned}
 	if !size.From.IsZero() {
 		out.FromUnixMs = size.From.UnixMilli()
 	}

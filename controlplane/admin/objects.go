@@ -14,7 +14,7 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
-	"isthmus.dev/isthmus/api/admin"
+	"isthmus.dev/isthmus/api/adminpb"
 	"isthmus.dev/isthmus/api/rpc/adminrpc"
 	"isthmus.dev/isthmus/config"
 	"isthmus.dev/isthmus/controlplane/analyze"
@@ -55,7 +55,7 @@ type objects struct {
 
 // Apply writes all documents or none, unless they need several transactions. It reads the objects that the documents name, and no others: its cost does not depend on
 // what else there is.
-func (s *objects) Apply(ctx context.Context, request *admin.ApplyRequest) (*admin.ApplyResponse, error) {
+func (s *objects) Apply(ctx context.Context, request *adminpb.ApplyRequest) (*adminpb.ApplyResponse, error) {
 	var files []config.File
 	for _, f := range request.GetFiles() {
 		files = append(files, config.File{Name: f.GetName(), Data: f.GetYaml()})
@@ -67,7 +67,7 @@ func (s *objects) Apply(ctx context.Context, request *admin.ApplyRequest) (*admi
 	}
 	excuseStored(findings, have)
 	findings = append(findings, analyze.Planned(s.config.state(), read)...)
-	response := &admin.ApplyResponse{Findings: wireFindings(findings)}
+	response := &adminpb.ApplyResponse{Findings: wireFindings(findings)}
 	if config.HasError(findings) {
 		return response, nil
 	}
@@ -137,7 +137,7 @@ func (s *objects) named(ctx context.Context, read []config.Object) (map[mesh.Obj
 
 // plan decides what becomes of each object, notes it in the response and gives
 // what is to be written.
-func (s *objects) plan(expect map[string]int64, read []config.Object, have map[mesh.ObjectName]config.Stored, response *admin.ApplyResponse) ([]config.Change, error) {
+func (s *objects) plan(expect map[string]int64, read []config.Object, have map[mesh.ObjectName]config.Stored, response *adminpb.ApplyResponse) ([]config.Change, error) {
 	var changes []config.Change
 	met := 0
 	for _, o := range read {
@@ -164,7 +164,7 @@ func (s *objects) plan(expect map[string]int64, read []config.Object, have map[m
 		if outcome != unchanged {
 			changes = append(changes, change)
 		}
-		response.Objects = append(response.Objects, &admin.Object{
+		response.Objects = append(response.Objects, &adminpb.Object{
 			ApiVersion: o.APIVersion, Kind: o.Kind, Namespace: o.Namespace, Name: o.Name, Json: o.JSON, Version: old.Version,
 		})
 		response.Outcomes = append(response.Outcomes, outcome)
@@ -197,7 +197,7 @@ func granted(snapshot *world.Snapshot, namespace string) error {
 }
 
 // Get lists objects, or one.
-func (s *objects) Get(ctx context.Context, request *admin.GetRequest) (*admin.GetResponse, error) {
+func (s *objects) Get(ctx context.Context, request *adminpb.GetRequest) (*adminpb.GetResponse, error) {
 	kind, err := kindNamed(request.GetKind())
 	if err != nil {
 		return nil, err
@@ -213,7 +213,7 @@ func (s *objects) Get(ctx context.Context, request *admin.GetRequest) (*admin.Ge
 	if err != nil {
 		return nil, err
 	}
-	response := &admin.GetResponse{Revision: revision}
+	response := &adminpb.GetResponse{Revision: revision}
 	var asked *acceptances
 	if request.GetAcceptance() {
 		asked = s.config.askRules(ctx)
@@ -231,7 +231,7 @@ func (s *objects) Get(ctx context.Context, request *admin.GetRequest) (*admin.Ge
 }
 
 // remembered lists objects as they were in force. Rules keep what they were made of; of what else there was the state has only what it meant.
-func (s *objects) remembered(request *admin.GetRequest, query config.Query) (*admin.GetResponse, error) {
+func (s *objects) remembered(request *adminpb.GetRequest, query config.Query) (*adminpb.GetResponse, error) {
 	m, err := s.config.moment(request)
 	if err != nil {
 		return nil, err
@@ -242,7 +242,7 @@ func (s *objects) remembered(request *admin.GetRequest, query config.Query) (*ad
 	wanted := func(name mesh.ObjectName) bool {
 		return query.Matches(name) && (request.GetName() == "" || request.GetName() == name.Name)
 	}
-	response, analyzer := &admin.GetResponse{}, analyze.New(m.snapshot)
+	response, analyzer := &adminpb.GetResponse{}, analyze.New(m.snapshot)
 	for name, value := range m.snapshot.Objects.All() {
 		if !wanted(name) {
 			continue
@@ -262,7 +262,7 @@ func (s *objects) remembered(request *admin.GetRequest, query config.Query) (*ad
 		err := status.Errorf(codes.NotFound, "%s was not in effect at %s", mesh.ObjectName{Kind: query.Kind, Namespace: query.Namespace, Name: request.GetName()}, m.at.UTC().Format(time.RFC3339))
 		return nil, hint.Wrap(hint.Code(err, "not_found"), "check whether it was invalid at that time with isthmus analyze --at")
 	}
-	slices.SortFunc(response.Objects, func(a, b *admin.Object) int {
+	slices.SortFunc(response.Objects, func(a, b *adminpb.Object) int {
 		return cmp.Or(cmp.Compare(a.GetNamespace(), b.GetNamespace()), cmp.Compare(a.GetName(), b.GetName()))
 	})
 	return response, nil
@@ -274,7 +274,7 @@ func unremembered(kind string) error {
 }
 
 // Watch sends the present objects and SYNCED, then every change.
-func (s *objects) Watch(request *admin.WatchRequest, stream adminrpc.Config_WatchServer) error {
+func (s *objects) Watch(request *adminpb.WatchRequest, stream adminrpc.Config_WatchServer) error {
 	kind, err := kindNamed(request.GetKind())
 	if err != nil {
 		return err
@@ -291,19 +291,19 @@ func (s *objects) Watch(request *admin.WatchRequest, stream adminrpc.Config_Watc
 		}
 		analyzer := analyze.New(s.config.Snapshot())
 		for _, o := range found {
-			if err := stream.Send(&admin.WatchEvent{Type: admin.WatchEvent_PUT, Object: wireObject(analyzer, o, nil), Revision: revision}); err != nil {
+			if err := stream.Send(&adminpb.WatchEvent{Type: adminpb.WatchEvent_PUT, Object: wireObject(analyzer, o, nil), Revision: revision}); err != nil {
 				return err
 			}
 		}
 		after = revision
 	}
-	if err := stream.Send(&admin.WatchEvent{Type: admin.WatchEvent_SYNCED, Revision: after}); err != nil {
+	if err := stream.Send(&adminpb.WatchEvent{Type: adminpb.WatchEvent_SYNCED, Revision: after}); err != nil {
 		return err
 	}
 	err = s.config.Registry.Watch(stream.Context(), query, after, func(e config.Event) error {
-		event := &admin.WatchEvent{Type: admin.WatchEvent_PUT, Object: wireObject(analyze.New(s.config.Snapshot()), e.Stored, nil), Revision: e.Version}
+		event := &adminpb.WatchEvent{Type: adminpb.WatchEvent_PUT, Object: wireObject(analyze.New(s.config.Snapshot()), e.Stored, nil), Revision: e.Version}
 		if e.Deleted {
-			event.Type = admin.WatchEvent_DELETE
+			event.Type = adminpb.WatchEvent_DELETE
 		}
 		return stream.Send(event)
 	})
@@ -314,7 +314,7 @@ func (s *objects) Watch(request *admin.WatchRequest, stream adminrpc.Config_Watc
 }
 
 // Delete removes one object.
-func (s *objects) Delete(ctx context.Context, request *admin.DeleteRequest) (*admin.DeleteResponse, error) {
+func (s *objects) Delete(ctx context.Context, request *adminpb.DeleteRequest) (*adminpb.DeleteResponse, error) {
 	kind, err := kindNamed(request.GetKind())
 	if err != nil {
 		return nil, err
@@ -330,12 +330,12 @@ func (s *objects) Delete(ctx context.Context, request *admin.DeleteRequest) (*ad
 	} else if err != nil {
 		return nil, conflict(err)
 	}
-	return &admin.DeleteResponse{Findings: wireFindings(found)}, nil
+	return &adminpb.DeleteResponse{Findings: wireFindings(found)}, nil
 }
 
 // Analyze gives what is wrong with the configuration that there is, and with what came along with the exports of others; and which calls
 // do not go where it says.
-func (s *objects) Analyze(_ context.Context, r *admin.AnalyzeRequest) (*admin.AnalyzeResponse, error) {
+func (s *objects) Analyze(_ context.Context, r *adminpb.AnalyzeRequest) (*adminpb.AnalyzeResponse, error) {
 	m, err := s.config.moment(r)
 	if err != nil {
 		return nil, err
@@ -344,7 +344,7 @@ func (s *objects) Analyze(_ context.Context, r *admin.AnalyzeRequest) (*admin.An
 	if m.then == nil {
 		found = append(found, s.config.misled()...)
 	}
-	return &admin.AnalyzeResponse{Findings: wireFindings(found)}, nil
+	return &adminpb.AnalyzeResponse{Findings: wireFindings(found)}, nil
 }
 
 func namespaceOf(namespace string) string {
@@ -369,7 +369,7 @@ func conflict(err error) error {
 }
 
 // History gives the versions of one object that are still kept.
-func (s *objects) History(ctx context.Context, request *admin.HistoryRequest) (*admin.HistoryResponse, error) {
+func (s *objects) History(ctx context.Context, request *adminpb.HistoryRequest) (*adminpb.HistoryResponse, error) {
 	kind, err := kindNamed(request.GetKind())
 	if err != nil {
 		return nil, err
@@ -381,17 +381,17 @@ func (s *objects) History(ctx context.Context, request *admin.HistoryRequest) (*
 	} else if err != nil {
 		return nil, err
 	}
-	response := &admin.HistoryResponse{}
+	response := &adminpb.HistoryResponse{}
 	for _, v := range versions {
-		response.Objects = append(response.Objects, &admin.Object{Kind: kind, Namespace: name.Namespace, Name: name.Name, Json: v.JSON, Version: v.Version})
+		response.Objects = append(response.Objects, &adminpb.Object{Kind: kind, Namespace: name.Namespace, Name: name.Name, Json: v.JSON, Version: v.Version})
 	}
 	return response, nil
 }
 
 // wireObject adds what is known of an object to what is stored; asked is what other clusters made of it, nil where nobody
 // wants to know.
-func wireObject(analyzer *analyze.Analyzer, o config.Stored, asked *acceptances) *admin.Object {
-	out := &admin.Object{Kind: o.Name.Kind, Namespace: o.Name.Namespace, Name: o.Name.Name, Json: o.JSON, Version: o.Version}
+func wireObject(analyzer *analyze.Analyzer, o config.Stored, asked *acceptances) *adminpb.Object {
+	out := &adminpb.Object{Kind: o.Name.Kind, Namespace: o.Name.Namespace, Name: o.Name.Name, Json: o.JSON, Version: o.Version}
 	var head struct {
 		APIVersion string `json:"apiVersion"`
 	}
@@ -404,10 +404,10 @@ func wireObject(analyzer *analyze.Analyzer, o config.Stored, asked *acceptances)
 	return out
 }
 
-func wireFindings(findings []mesh.Finding) []*admin.Finding {
-	var out []*admin.Finding
+func wireFindings(findings []mesh.Finding) []*adminpb.Finding {
+	var out []*adminpb.Finding
 	for _, f := range findings {
-		out = append(out, &admin.Finding{Code: f.Code, Level: string(f.Level), Object: f.Object, Path: f.Path, File: f.File, Line: int32(f.Line), Message: f.Message, Fix: f.Fix})
+		out = append(out, &adminpb.Finding{Code: f.Code, Level: string(f.Level), Object: f.Object, Path: f.Path, File: f.File, Line: int32(f.Line), Message: f.Message, Fix: f.Fix})
 	}
 	return out
 }

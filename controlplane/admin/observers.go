@@ -9,7 +9,7 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
-	"isthmus.dev/isthmus/api/admin"
+	"isthmus.dev/isthmus/api/adminpb"
 	"isthmus.dev/isthmus/api/rpc/adminrpc"
 	"isthmus.dev/isthmus/internal/hint"
 	"isthmus.dev/isthmus/trust/observer"
@@ -31,7 +31,7 @@ type observerServer struct {
 }
 
 // IssueCredential certifies a key.
-func (s *observerServer) IssueCredential(ctx context.Context, r *admin.IssueCredentialRequest) (*admin.IssueCredentialResponse, error) {
+func (s *observerServer) IssueCredential(ctx context.Context, r *adminpb.IssueCredentialRequest) (*adminpb.IssueCredentialResponse, error) {
 	pub, err := x509.ParsePKIXPublicKey(r.GetPublicKey())
 	if err != nil {
 		return nil, hint.Code(status.Errorf(codes.InvalidArgument, "invalid public key for credential %.80q: %v", r.GetName(), err), "usage")
@@ -48,28 +48,28 @@ func (s *observerServer) IssueCredential(ctx context.Context, r *admin.IssueCred
 	if err != nil {
 		return nil, err
 	}
-	return &admin.IssueCredentialResponse{
-		Credential:  &admin.Credential{Name: r.GetName(), Serial: certificate.SerialNumber.Text(16), CreatedUnix: time.Now().Unix(), EndsUnix: certificate.NotAfter.Unix()},
+	return &adminpb.IssueCredentialResponse{
+		Credential:  &adminpb.Credential{Name: r.GetName(), Serial: certificate.SerialNumber.Text(16), CreatedUnix: time.Now().Unix(), EndsUnix: certificate.NotAfter.Unix()},
 		Certificate: store.CertificatesPEM([]*x509.Certificate{certificate}), Authority: store.CertificatesPEM([]*x509.Certificate{book.Authority()}),
 		Address: s.observers.Address, ServerName: observer.ServerName,
 	}, nil
 }
 
 // ListCredentials shows those that count.
-func (s *observerServer) ListCredentials(context.Context, *admin.ListCredentialsRequest) (*admin.ListCredentialsResponse, error) {
+func (s *observerServer) ListCredentials(context.Context, *adminpb.ListCredentialsRequest) (*adminpb.ListCredentialsResponse, error) {
 	book, err := s.observers.Book()
 	if err != nil {
 		return nil, err
 	}
-	out := &admin.ListCredentialsResponse{}
+	out := &adminpb.ListCredentialsResponse{}
 	for _, c := range book.List() {
-		out.Credentials = append(out.Credentials, &admin.Credential{Name: c.Name, Serial: c.Serial, CreatedUnix: c.Created.Unix(), EndsUnix: c.Ends.Unix()})
+		out.Credentials = append(out.Credentials, &adminpb.Credential{Name: c.Name, Serial: c.Serial, CreatedUnix: c.Created.Unix(), EndsUnix: c.Ends.Unix()})
 	}
 	return out, nil
 }
 
 // RevokeCredential ends all of a name, and what they have open.
-func (s *observerServer) RevokeCredential(_ context.Context, r *admin.RevokeCredentialRequest) (*admin.RevokeCredentialResponse, error) {
+func (s *observerServer) RevokeCredential(_ context.Context, r *adminpb.RevokeCredentialRequest) (*adminpb.RevokeCredentialResponse, error) {
 	book, err := s.observers.Book()
 	if err != nil {
 		return nil, err
@@ -78,5 +78,5 @@ func (s *observerServer) RevokeCredential(_ context.Context, r *admin.RevokeCred
 	if err == nil && n == 0 {
 		err = hint.Wrap(hint.Code(fmt.Errorf("credential %.80q not found", r.GetName()), "not_found"), "list the credentials with isthmus observe credential list")
 	}
-	return &admin.RevokeCredentialResponse{Revoked: uint32(n)}, err
+	return &adminpb.RevokeCredentialResponse{Revoked: uint32(n)}, err
 }

@@ -8,7 +8,7 @@ import (
 
 	"google.golang.org/grpc/peer"
 
-	"isthmus.dev/isthmus/api/admin"
+	"isthmus.dev/isthmus/api/adminpb"
 )
 
 // Origin describes a client and the control-plane replica that it has connected to, which need not be the leader.
@@ -48,13 +48,13 @@ func originOf(ctx context.Context) *Origin {
 // localize replaces the leader's paths and addresses in a response by those of the client's replica.
 func (o *Origin) localize(response any) {
 	switch r := response.(type) {
-	case *admin.StatusResponse:
+	case *adminpb.StatusResponse:
 		r.WorkloadSocket, r.MetricsSocket = o.WorkloadSocket, o.MetricsSocket
-	case *admin.RegisterWorkloadResponse:
+	case *adminpb.RegisterWorkloadResponse:
 		r.WorkloadSocket = o.WorkloadSocket
-	case *admin.ListAdminCredentialsResponse:
+	case *adminpb.ListAdminCredentialsResponse:
 		r.Address = cmp.Or(o.AdminAddress, r.Address)
-	case *admin.IssueCredentialResponse:
+	case *adminpb.IssueCredentialResponse:
 		r.Address = cmp.Or(o.ObserveAddress, r.Address)
 	}
 }

@@ -4,9 +4,9 @@ import (
 	"context"
 	"errors"
 
-	"isthmus.dev/isthmus/api/admin"
+	"isthmus.dev/isthmus/api/adminpb"
 	"isthmus.dev/isthmus/config"
-	"isthmus.dev/isthmus/controlplane/internal/ownership"
+	"isthmus.dev/isthmus/controlplane/machines/ownership"
 	"isthmus.dev/isthmus/controlplane/world"
 	"isthmus.dev/isthmus/mesh"
 )
@@ -21,7 +21,7 @@ type Owner struct {
 }
 
 // RegisterOwned writes the objects of RegisterWorkload for an owner, and returns the proxy's identity. The cluster must be in a federation.
-func RegisterOwned(ctx context.Context, registry Registry, snapshot *world.Snapshot, request *admin.RegisterWorkloadRequest, owner Owner) (proxy mesh.ProxyID, account string, err error) {
+func RegisterOwned(ctx context.Context, registry Registry, snapshot *world.Snapshot, request *adminpb.RegisterWorkloadRequest, owner Owner) (proxy mesh.ProxyID, account string, err error) {
 	w, err := checkedWorkload(request)
 	if err != nil {
 		return mesh.ProxyID{}, "", err

@@ -5,11 +5,11 @@ import (
 	"sync"
 	"time"
 
-	"isthmus.dev/isthmus/api/admin"
-	"isthmus.dev/isthmus/controlplane/internal/problems"
-	"isthmus.dev/isthmus/controlplane/stat"
+	"isthmus.dev/isthmus/api/adminpb"
+	"isthmus.dev/isthmus/controlplane/checks/problems"
+	"isthmus.dev/isthmus/controlplane/telemetry/stat"
 	"isthmus.dev/isthmus/federation/observe"
-	"isthmus.dev/isthmus/internal/health"
+	"isthmus.dev/isthmus/mesh/health"
 )
 
 // recentFor is how long the checks that contact other systems serve clients that poll.
@@ -19,7 +19,7 @@ const recentFor = 15 * time.Second
 type slowChecks struct {
 	registry health.Check
 	proxies  int
-	others   []*admin.Check
+	others   []*adminpb.Check
 }
 
 // recentChecks holds the last slowChecks for all clients that poll.
@@ -48,7 +48,7 @@ func (s *meshServer) slowChecks(ctx context.Context, recent bool) (out slowCheck
 }
 
 // problems returns the list of problems at a moment, given its checks and proxies.
-func (s *meshServer) problems(ctx context.Context, m *moment, checks []*admin.Check, proxies []*admin.Proxy) *admin.ProblemList {
+func (s *meshServer) problems(ctx context.Context, m *moment, checks []*adminpb.Check, proxies []*adminpb.Proxy) *adminpb.ProblemList {
 	apart := s.look(ctx, m)
 	in := problems.Input{Now: m.now(), Snapshot: m.snapshot, Checks: checks, Proxies: proxies, Unready: unready(m.snapshot, m.now())}
 	in.Lost, _ = s.lostMembers(ctx, m) // the check "peers" reports the error
@@ -83,18 +83,18 @@ func (s *meshServer) reported(m *moment, window time.Duration, now time.Time) []
 }
 
 // ingressStats returns the last minute's requests to this cluster's ingress and egress gateways.
-func (s *meshServer) ingressStats(ctx context.Context, r *admin.StatRequest, m *moment) (*admin.StatResponse, error) {
-	proxies, err := s.ProxyStatus(ctx, &admin.ProxyStatusRequest{AtUnixMs: r.GetAtUnixMs()})
+func (s *meshServer) ingressStats(ctx context.Context, r *adminpb.StatRequest, m *moment) (*adminpb.StatResponse, error) {
+	proxies, err := s.ProxyStatus(ctx, &adminpb.ProxyStatusRequest{AtUnixMs: r.GetAtUnixMs()})
 	if err != nil {
 		return nil, err
 	}
-	out := &admin.StatResponse{SpanMs: usualWindow.Milliseconds()}
+	out := &adminpb.StatResponse{SpanMs: usualWindow.Milliseconds()}
 	gateways := s.listAt(m).Gateways(m.snapshot, proxies.GetProxies(), m.traffic, m.now())
 	for i := range gateways {
 		g := &gateways[i]
-		out.Stats = append(out.Stats, &admin.Stat{
+		out.Stats = append(out.Stats, &adminpb.Stat{
 			Namespace: g.Namespace, Name: g.Name, Cluster: string(selfOf(m.snapshot)), State: g.State, ByCallers: true,
-			Calls:     &admin.Calls{Number: g.Number, Errors: g.Errors, PerSecond: g.PerSecond, Took: g.Took.Buckets[:]},
+			Calls:     &adminpb.Calls{Number: g.Number, Errors: g.Errors, PerSecond: g.PerSecond, Took: g.Took.Buckets[:]},
 			Responses: g.Responses, Rejected: g.Rejected,
 		})
 	}

@@ -9,21 +9,21 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
-	"isthmus.dev/isthmus/api/workload"
+	"isthmus.dev/isthmus/api/rpc/adminrpc"
+	"isthmus.dev/isthmus/api/workloadpb"
 	"isthmus.dev/isthmus/internal/hint"
 	"isthmus.dev/isthmus/internal/profile"
-	"isthmus.dev/isthmus/internal/rpc/profileadmin"
 	"isthmus.dev/isthmus/mesh"
 )
 
 // profileServer takes runtime profiles of this process and of the proxies' agents.
 type profileServer struct {
-	profileadmin.UnimplementedProfilerServer
+	adminrpc.UnimplementedProfilerServer
 	mesh *meshServer
 }
 
-// Profile implements profileadmin.ProfilerServer.
-func (s *profileServer) Profile(ctx context.Context, r *profileadmin.ProfileRequest) (*profileadmin.ProfileResponse, error) {
+// Profile implements adminrpc.ProfilerServer.
+func (s *profileServer) Profile(ctx context.Context, r *adminrpc.ProfileRequest) (*adminrpc.ProfileResponse, error) {
 	take, limit := s.ofControlPlane, uint32(profile.MaxSeconds)
 	if r.GetName() != "" {
 		take, limit = s.ofAgent, profile.MaxProxySeconds
@@ -35,15 +35,15 @@ func (s *profileServer) Profile(ctx context.Context, r *profileadmin.ProfileRequ
 	if err := take(ctx, r, &zipped); err != nil {
 		return nil, err
 	}
-	return &profileadmin.ProfileResponse{Gzip: zipped.Bytes()}, nil
+	return &adminrpc.ProfileResponse{Gzip: zipped.Bytes()}, nil
 }
 
-func (s *profileServer) ofControlPlane(ctx context.Context, r *profileadmin.ProfileRequest, to *bytes.Buffer) error {
+func (s *profileServer) ofControlPlane(ctx context.Context, r *adminrpc.ProfileRequest, to *bytes.Buffer) error {
 	w := gzip.NewWriter(to)
 	return errors.Join(profile.Write(ctx, w, r.GetProfile(), r.GetSeconds()), w.Close())
 }
 
-func (s *profileServer) ofAgent(ctx context.Context, r *profileadmin.ProfileRequest, to *bytes.Buffer) error {
+func (s *profileServer) ofAgent(ctx context.Context, r *adminrpc.ProfileRequest, to *bytes.Buffer) error {
 	if s.mesh.config.Inspect == nil || s.mesh.config.Proxies == nil {
 		return status.Error(codes.Unimplemented, "this control plane does not support proxy inspection")
 	}
@@ -51,7 +51,7 @@ func (s *profileServer) ofAgent(ctx context.Context, r *profileadmin.ProfileRequ
 	if err != nil {
 		return err
 	}
-	question := &workload.Question{Profile: r.GetProfile(), ProfileSeconds: r.GetSeconds()}
+	question := &workloadpb.Question{Profile: r.GetProfile(), ProfileSeconds: r.GetSeconds()}
 	return s.mesh.config.Inspect(ctx, proxy, question, func(part []byte) error {
 		_, err := to.Write(part)
 		return err

@@ -14,9 +14,8 @@ import (
 	"google.golang.org/grpc/credentials/insecure"
 
 	"isthmus.dev/isthmus/api/rpc/adminrpc"
+	"isthmus.dev/isthmus/api/rpc/rpcerror"
 	"isthmus.dev/isthmus/internal/hint"
-	"isthmus.dev/isthmus/internal/hint/wire"
-	"isthmus.dev/isthmus/internal/rpc/profileadmin"
 	"isthmus.dev/isthmus/trust/observer"
 )
 
@@ -69,13 +68,13 @@ func TestProfilesRequireTheAdminPermission(t *testing.T) {
 			served := make(chan error)
 			go func() { served <- New(Config{Access: access}).Serve(t.Context(), l) }()
 			t.Cleanup(func() { <-served })
-			conn, err := grpc.NewClient(l.Addr().String(), append(wire.ClientOptions(), grpc.WithTransportCredentials(insecure.NewCredentials()),
+			conn, err := grpc.NewClient(l.Addr().String(), append(rpcerror.ClientOptions(), grpc.WithTransportCredentials(insecure.NewCredentials()),
 				adminrpc.Identifying(func(context.Context) adminrpc.Identity { return adminrpc.Identity{Token: tt.token} }))...)
 			if err != nil {
 				t.Fatal(err)
 			}
 			defer func() { _ = conn.Close() }()
-			response, err := profileadmin.NewProfilerClient(conn).Profile(t.Context(), &profileadmin.ProfileRequest{Profile: tt.profile})
+			response, err := adminrpc.NewProfilerClient(conn).Profile(t.Context(), &adminrpc.ProfileRequest{Profile: tt.profile})
 			if hint.CodeOf(err) != tt.code || (err == nil) != (tt.code == "") {
 				t.Fatalf("got error %v with code %q, want code %q", err, hint.CodeOf(err), tt.code)
 			}

@@ -12,7 +12,7 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
-	"isthmus.dev/isthmus/api/admin"
+	"isthmus.dev/isthmus/api/adminpb"
 	"isthmus.dev/isthmus/controlplane/telemetry"
 	"isthmus.dev/isthmus/internal/hint"
 )
@@ -35,7 +35,7 @@ const (
 )
 
 // Query evaluates one expression at a time.
-func (s *meshServer) Query(ctx context.Context, r *admin.QueryRequest) (*admin.QueryResponse, error) {
+func (s *meshServer) Query(ctx context.Context, r *adminpb.QueryRequest) (*adminpb.QueryResponse, error) {
 	if s.config.Queries == nil {
 		return nil, status.Error(codes.Unimplemented, "this control plane does not store metrics")
 	}
@@ -74,7 +74,7 @@ func (s *meshServer) Query(ctx context.Context, r *admin.QueryRequest) (*admin.Q
 }
 
 // spanOf is the time that is asked about. It begins so that the last value is at its end; a step of 0 is of one value.
-func spanOf(r *admin.QueryRequest, now time.Time) (end time.Time, span, step time.Duration, err error) {
+func spanOf(r *adminpb.QueryRequest, now time.Time) (end time.Time, span, step time.Duration, err error) {
 	end, span, step = now, time.Duration(r.GetSpanMs())*time.Millisecond, time.Duration(r.GetStepMs())*time.Millisecond
 	if r.GetEndUnixMs() != 0 {
 		end = time.UnixMilli(r.GetEndUnixMs())
@@ -118,9 +118,9 @@ func refusal(ctx context.Context, err error) error {
 }
 
 // answerOf puts values at their steps.
-func answerOf(value any, start time.Time, points int, step time.Duration) (*admin.QueryResponse, error) {
-	out := &admin.QueryResponse{StartUnixMs: start.UnixMilli(), StepMs: step.Milliseconds()}
-	add := func(s *admin.QuerySeries) {
+func answerOf(value any, start time.Time, points int, step time.Duration) (*adminpb.QueryResponse, error) {
+	out := &adminpb.QueryResponse{StartUnixMs: start.UnixMilli(), StepMs: step.Milliseconds()}
+	add := func(s *adminpb.QuerySeries) {
 		if len(out.Series) >= max(1, min(mostSeries, mostValues/points)) {
 			out.Rest++
 			return
@@ -129,10 +129,10 @@ func answerOf(value any, start time.Time, points int, step time.Duration) (*admi
 	}
 	switch v := value.(type) {
 	case promql.Scalar:
-		add(&admin.QuerySeries{Values: []float64{v.V}})
+		add(&adminpb.QuerySeries{Values: []float64{v.V}})
 	case promql.Vector:
 		for _, one := range v {
-			add(&admin.QuerySeries{Labels: one.Metric.Map(), Values: []float64{one.F}})
+			add(&adminpb.QuerySeries{Labels: one.Metric.Map(), Values: []float64{one.F}})
 		}
 	case promql.Matrix:
 		if step == 0 {
@@ -145,7 +145,7 @@ func answerOf(value any, start time.Time, points int, step time.Duration) (*admi
 					values[i] = p.F
 				}
 			}
-			add(&admin.QuerySeries{Labels: one.Metric.Map(), Values: values})
+			add(&adminpb.QuerySeries{Labels: one.Metric.Map(), Values: values})
 		}
 	default:
 		return nil, status.Error(codes.InvalidArgument, "query returns a string, expected a number")
@@ -154,14 +154,14 @@ func answerOf(value any, start time.Time, points int, step time.Duration) (*admi
 }
 
 // ListMetrics tells what expressions can be about.
-func (s *meshServer) ListMetrics(context.Context, *admin.ListMetricsRequest) (*admin.ListMetricsResponse, error) {
+func (s *meshServer) ListMetrics(context.Context, *adminpb.ListMetricsRequest) (*adminpb.ListMetricsResponse, error) {
 	if s.config.Queries == nil {
 		return nil, status.Error(codes.Unimplemented, "this control plane does not store metrics")
 	}
-	out := &admin.ListMetricsResponse{}
+	out := &adminpb.ListMetricsResponse{}
 	for name, m := range s.config.Queries.Metrics() {
-		out.Metrics = append(out.Metrics, &admin.Metric{Name: name, Type: m.Type, Help: m.Help})
+		out.Metrics = append(out.Metrics, &adminpb.Metric{Name: name, Type: m.Type, Help: m.Help})
 	}
-	slices.SortFunc(out.Metrics, func(a, b *admin.Metric) int { return strings.Compare(a.GetName(), b.GetName()) })
+	slices.SortFunc(out.Metrics, func(a, b *adminpb.Metric) int { return strings.Compare(a.GetName(), b.GetName()) })
 	return out, nil
 }

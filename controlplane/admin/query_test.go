@@ -12,7 +12,7 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
-	"isthmus.dev/isthmus/api/admin"
+	"isthmus.dev/isthmus/api/adminpb"
 	"isthmus.dev/isthmus/controlplane/telemetry"
 	"isthmus.dev/isthmus/internal/hint"
 	"isthmus.dev/isthmus/mesh"
@@ -27,7 +27,7 @@ func TestQuery(t *testing.T) {
 		store.Add(now.Add(-10*time.Minute+time.Duration(i)*10*time.Second), "east", traffic.Series{Reporter: traffic.Source, Protocol: mesh.HTTP, Service: "reviews.shop.svc.cluster.local", Code: 200}, traffic.Counts{Requests: 20, Buckets: [len(traffic.Bounds) + 1]uint64{20}})
 	}
 	s := &meshServer{config: Config{Queries: telemetry.NewQueries(store, slog.New(slog.DiscardHandler))}, asking: make(chan struct{}, 1)}
-	r, err := s.Query(t.Context(), &admin.QueryRequest{Expression: "sum(rate(istio_requests_total[1m]))", SpanMs: 20 * 60_000, StepMs: 60_000})
+	r, err := s.Query(t.Context(), &adminpb.QueryRequest{Expression: "sum(rate(istio_requests_total[1m]))", SpanMs: 20 * 60_000, StepMs: 60_000})
 	if err != nil || len(r.GetSeries()) != 1 || len(r.GetSeries()[0].GetValues()) != 21 {
 		t.Fatalf("got %v, %v", r, err)
 	}
@@ -36,18 +36,18 @@ func TestQuery(t *testing.T) {
 		t.Errorf("got %v: want about 2 in the middle, 0 after, and nothing before", values)
 	}
 	for _, test := range []struct {
-		request *admin.QueryRequest
+		request *adminpb.QueryRequest
 		want    codes.Code
 		says    string
 	}{
-		{&admin.QueryRequest{}, codes.InvalidArgument, "query is empty"},
-		{&admin.QueryRequest{Expression: "sum(rate(x[1m])"}, codes.InvalidArgument, "1:16: parse error"},
-		{&admin.QueryRequest{Expression: "x[1m]"}, codes.InvalidArgument, "range vector"},
-		{&admin.QueryRequest{Expression: `"text"`}, codes.InvalidArgument, "returns a string"},
-		{&admin.QueryRequest{Expression: strings.Repeat("x", longestExpression+1)}, codes.InvalidArgument, "32 KiB"},
-		{&admin.QueryRequest{Expression: "x", SpanMs: 1 << 62, StepMs: 1}, codes.InvalidArgument, "ten years"},
-		{&admin.QueryRequest{Expression: "x", SpanMs: 3600_000, StepMs: 1}, codes.InvalidArgument, "11,000"},
-		{&admin.QueryRequest{Expression: "x", SpanMs: -1}, codes.InvalidArgument, "negative"},
+		{&adminpb.QueryRequest{}, codes.InvalidArgument, "query is empty"},
+		{&adminpb.QueryRequest{Expression: "sum(rate(x[1m])"}, codes.InvalidArgument, "1:16: parse error"},
+		{&adminpb.QueryRequest{Expression: "x[1m]"}, codes.InvalidArgument, "range vector"},
+		{&adminpb.QueryRequest{Expression: `"text"`}, codes.InvalidArgument, "returns a string"},
+		{&adminpb.QueryRequest{Expression: strings.Repeat("x", longestExpression+1)}, codes.InvalidArgument, "32 KiB"},
+		{&adminpb.QueryRequest{Expression: "x", SpanMs: 1 << 62, StepMs: 1}, codes.InvalidArgument, "ten years"},
+		{&adminpb.QueryRequest{Expression: "x", SpanMs: 3600_000, StepMs: 1}, codes.InvalidArgument, "11,000"},
+		{&adminpb.QueryRequest{Expression: "x", SpanMs: -1}, codes.InvalidArgument, "negative"},
 	} {
 		_, err := s.Query(t.Context(), test.request)
 		if status.Code(err) != test.want || !strings.Contains(fmt.Sprint(err, hint.Of(err)), test.says) {
@@ -57,7 +57,7 @@ func TestQuery(t *testing.T) {
 	s.asking <- struct{}{} // somebody else's question
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()
-	if _, err := s.Query(ctx, &admin.QueryRequest{Expression: "1"}); status.Code(err) != codes.Canceled {
+	if _, err := s.Query(ctx, &adminpb.QueryRequest{Expression: "1"}); status.Code(err) != codes.Canceled {
 		t.Errorf("two questions are answered at once: %v", err)
 	}
 }

@@ -8,13 +8,13 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
-	"isthmus.dev/isthmus/api/admin"
+	"isthmus.dev/isthmus/api/adminpb"
 	"isthmus.dev/isthmus/api/rpc/adminrpc"
 	"isthmus.dev/isthmus/config"
 	"isthmus.dev/isthmus/controlplane/world"
-	"isthmus.dev/isthmus/internal/health"
 	"isthmus.dev/isthmus/internal/hint"
 	"isthmus.dev/isthmus/mesh"
+	"isthmus.dev/isthmus/mesh/health"
 )
 
 // failing is a registry without objects that answers with its errors.
@@ -56,12 +56,12 @@ func (f *failing) Delete(_ context.Context, name mesh.ObjectName, expect int64) 
 type events struct {
 	adminrpc.Config_WatchServer
 	ctx context.Context
-	got []*admin.WatchEvent
+	got []*adminpb.WatchEvent
 }
 
 func (e *events) Context() context.Context { return e.ctx }
 
-func (e *events) Send(event *admin.WatchEvent) error {
+func (e *events) Send(event *adminpb.WatchEvent) error {
 	e.got = append(e.got, event)
 	return nil
 }
@@ -76,11 +76,11 @@ func TestRegistryFails(t *testing.T) {
 	}
 	objects, server, ctx := &objects{config: c}, &meshServer{config: c}, t.Context()
 	watch := &events{ctx: ctx}
-	_, applied := objects.Apply(ctx, &admin.ApplyRequest{Files: []*admin.File{{Name: "a", Yaml: []byte(serviceYAML)}}})
-	_, deleted := objects.Delete(ctx, &admin.DeleteRequest{Kind: "svc", Namespace: "shop", Name: "ratings", Version: 8})
+	_, applied := objects.Apply(ctx, &adminpb.ApplyRequest{Files: []*adminpb.File{{Name: "a", Yaml: []byte(serviceYAML)}}})
+	_, deleted := objects.Delete(ctx, &adminpb.DeleteRequest{Kind: "svc", Namespace: "shop", Name: "ratings", Version: 8})
 	registry.commits = 0
-	_, registered := server.RegisterWorkload(ctx, &admin.RegisterWorkloadRequest{
-		Namespace: "shop", Name: "ratings-1", Address: "10.244.0.1", Service: "ratings", Ports: []*admin.WorkloadPort{{Number: 8080}},
+	_, registered := server.RegisterWorkload(ctx, &adminpb.RegisterWorkloadRequest{
+		Namespace: "shop", Name: "ratings-1", Address: "10.244.0.1", Service: "ratings", Ports: []*adminpb.WorkloadPort{{Number: 8080}},
 	})
 	for _, tc := range []struct {
 		why  string
@@ -88,7 +88,7 @@ func TestRegistryFails(t *testing.T) {
 		kind codes.Code
 		code string
 	}{
-		{"a watch from too long ago", objects.Watch(&admin.WatchRequest{Kind: "svc"}, watch), codes.OutOfRange, "compacted"},
+		{"a watch from too long ago", objects.Watch(&adminpb.WatchRequest{Kind: "svc"}, watch), codes.OutOfRange, "compacted"},
 		{"an object that was changed meanwhile", applied, codes.Aborted, "conflict"},
 		{"an object of another version", deleted, codes.Aborted, "conflict"},
 		{"a service that keeps changing", registered, codes.Aborted, "conflict"},
@@ -101,7 +101,7 @@ func TestRegistryFails(t *testing.T) {
 	if registry.commits != 3 {
 		t.Errorf("registered in %d tries, want 3: others may add the service at the same moment", registry.commits)
 	}
-	if len(watch.got) != 1 || watch.got[0].GetType() != admin.WatchEvent_SYNCED || watch.got[0].GetRevision() != 7 {
+	if len(watch.got) != 1 || watch.got[0].GetType() != adminpb.WatchEvent_SYNCED || watch.got[0].GetRevision() != 7 {
 		t.Errorf("watched %v, want SYNCED at the version of the list", watch.got)
 	}
 	registry.list = gone

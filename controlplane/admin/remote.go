@@ -15,7 +15,7 @@ import (
 	"google.golang.org/grpc/peer"
 	"google.golang.org/grpc/status"
 
-	"isthmus.dev/isthmus/api/admin"
+	"isthmus.dev/isthmus/api/adminpb"
 	"isthmus.dev/isthmus/api/rpc/adminrpc"
 	"isthmus.dev/isthmus/federation/audit"
 	"isthmus.dev/isthmus/internal/hint"
@@ -134,12 +134,12 @@ func (c *Config) record(ctx context.Context, e audit.Entry) error {
 	return c.Record(ctx, e)
 }
 
-func wireCredential(c observer.Credential) *admin.AdminCredential {
-	return &admin.AdminCredential{Name: c.Name, Serial: c.Serial, CreatedUnix: c.Created.Unix(), ExpiresUnix: c.Ends.Unix(), ReadOnly: c.ReadOnly, CreatedBy: c.CreatedBy}
+func wireCredential(c observer.Credential) *adminpb.AdminCredential {
+	return &adminpb.AdminCredential{Name: c.Name, Serial: c.Serial, CreatedUnix: c.Created.Unix(), ExpiresUnix: c.Ends.Unix(), ReadOnly: c.ReadOnly, CreatedBy: c.CreatedBy}
 }
 
 // CreateAdminCredential certifies a key.
-func (s *credentialServer) CreateAdminCredential(ctx context.Context, r *admin.CreateAdminCredentialRequest) (*admin.CreateAdminCredentialResponse, error) {
+func (s *credentialServer) CreateAdminCredential(ctx context.Context, r *adminpb.CreateAdminCredentialRequest) (*adminpb.CreateAdminCredentialResponse, error) {
 	book, err := s.book()
 	if err != nil {
 		return nil, err
@@ -164,18 +164,18 @@ func (s *credentialServer) CreateAdminCredential(ctx context.Context, r *admin.C
 	if err != nil {
 		return nil, err
 	}
-	return &admin.CreateAdminCredentialResponse{
+	return &adminpb.CreateAdminCredentialResponse{
 		Credential: wireCredential(created), Certificate: store.CertificatesPEM([]*x509.Certificate{certificate}), Ca: store.CertificatesPEM([]*x509.Certificate{book.Authority()}),
 	}, nil
 }
 
 // ListAdminCredentials returns the valid credentials.
-func (s *credentialServer) ListAdminCredentials(context.Context, *admin.ListAdminCredentialsRequest) (*admin.ListAdminCredentialsResponse, error) {
+func (s *credentialServer) ListAdminCredentials(context.Context, *adminpb.ListAdminCredentialsRequest) (*adminpb.ListAdminCredentialsResponse, error) {
 	book, err := s.book()
 	if err != nil {
 		return nil, err
 	}
-	out := &admin.ListAdminCredentialsResponse{Address: s.config.Remote.Address}
+	out := &adminpb.ListAdminCredentialsResponse{Address: s.config.Remote.Address}
 	for _, c := range book.List() {
 		out.Credentials = append(out.Credentials, wireCredential(c))
 	}
@@ -183,7 +183,7 @@ func (s *credentialServer) ListAdminCredentials(context.Context, *admin.ListAdmi
 }
 
 // RevokeAdminCredential revokes all credentials of a name, or the one with a serial number.
-func (s *credentialServer) RevokeAdminCredential(ctx context.Context, r *admin.RevokeAdminCredentialRequest) (*admin.RevokeAdminCredentialResponse, error) {
+func (s *credentialServer) RevokeAdminCredential(ctx context.Context, r *adminpb.RevokeAdminCredentialRequest) (*adminpb.RevokeAdminCredentialResponse, error) {
 	book, err := s.book()
 	if err != nil {
 		return nil, err
@@ -201,5 +201,5 @@ func (s *credentialServer) RevokeAdminCredential(ctx context.Context, r *admin.R
 		defer p.Revoking()()
 	}
 	n, err := s.config.revoke(book, r.GetName())
-	return &admin.RevokeAdminCredentialResponse{Revoked: uint32(n)}, errors.Join(err, s.config.revokeTokens(ctx, book))
+	return &adminpb.RevokeAdminCredentialResponse{Revoked: uint32(n)}, errors.Join(err, s.config.revokeTokens(ctx, book))
 }

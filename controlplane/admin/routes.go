@@ -7,7 +7,7 @@ import (
 	"strings"
 	"time"
 
-	"isthmus.dev/isthmus/api/admin"
+	"isthmus.dev/isthmus/api/adminpb"
 	"isthmus.dev/isthmus/controlplane/analyze"
 	"isthmus.dev/isthmus/controlplane/world"
 	"isthmus.dev/isthmus/federation/streams"
@@ -133,7 +133,7 @@ func hostsOf(s *world.Snapshot, name mesh.ObjectName) map[mesh.Host]bool {
 }
 
 // ListRoutes shows the rules that govern hosts, and who follows them. Who followed them earlier nobody remembers.
-func (s *meshServer) ListRoutes(ctx context.Context, request *admin.ListRoutesRequest) (*admin.ListRoutesResponse, error) {
+func (s *meshServer) ListRoutes(ctx context.Context, request *adminpb.ListRoutesRequest) (*adminpb.ListRoutesResponse, error) {
 	m, err := s.config.moment(request)
 	if err != nil {
 		return nil, err
@@ -142,21 +142,21 @@ func (s *meshServer) ListRoutes(ctx context.Context, request *admin.ListRoutesRe
 	if m.then == nil {
 		asked = s.config.askRules(ctx)
 	}
-	return &admin.ListRoutesResponse{Routes: routes(m.snapshot, asked, request)}, nil
+	return &adminpb.ListRoutesResponse{Routes: routes(m.snapshot, asked, request)}, nil
 }
 
 // routes is pure: the rules of this cluster, and those that came along with the exports of others. Sorted by host and object.
-func routes(s *world.Snapshot, asked *acceptances, request *admin.ListRoutesRequest) []*admin.Route {
+func routes(s *world.Snapshot, asked *acceptances, request *adminpb.ListRoutesRequest) []*adminpb.Route {
 	wanted := func(namespace, name string) bool {
 		return (request.GetNamespace() == "" || request.GetNamespace() == namespace) && (request.GetName() == "" || request.GetName() == name)
 	}
-	var out []*admin.Route
+	var out []*adminpb.Route
 	for name := range s.Objects.Keys() {
 		if !wanted(name.Namespace, name.Name) {
 			continue
 		}
 		for host, travels := range hostsOf(s, name) {
-			out = append(out, &admin.Route{Host: string(host), Object: name.String(), AcceptedBy: wireVerdicts(asked.at(s, host, name, travels))})
+			out = append(out, &adminpb.Route{Host: string(host), Object: name.String(), AcceptedBy: wireVerdicts(asked.at(s, host, name, travels))})
 		}
 	}
 	for cluster := range s.Remote.Keys() {
@@ -166,21 +166,21 @@ func routes(s *world.Snapshot, asked *acceptances, request *admin.ListRoutesRequ
 				continue
 			}
 			here := verdict{string(s.Trust.Self), a.Accepted, a.Reason}
-			out = append(out, &admin.Route{
+			out = append(out, &adminpb.Route{
 				Host: string(a.Service.ClusterSetHost()), Object: a.Object, Producer: string(cluster), AcceptedBy: wireVerdicts([]verdict{here}),
 			})
 		}
 	}
-	slices.SortFunc(out, func(a, b *admin.Route) int {
+	slices.SortFunc(out, func(a, b *adminpb.Route) int {
 		return cmp.Or(cmp.Compare(a.Host, b.Host), cmp.Compare(a.Object, b.Object), cmp.Compare(a.Producer, b.Producer))
 	})
 	return out
 }
 
-func wireVerdicts(all []verdict) []*admin.RouteAcceptance {
-	var out []*admin.RouteAcceptance
+func wireVerdicts(all []verdict) []*adminpb.RouteAcceptance {
+	var out []*adminpb.RouteAcceptance
 	for _, v := range all {
-		out = append(out, &admin.RouteAcceptance{Cluster: v.Cluster, Accepted: v.Accepted, Reason: v.Reason})
+		out = append(out, &adminpb.RouteAcceptance{Cluster: v.Cluster, Accepted: v.Accepted, Reason: v.Reason})
 	}
 	return out
 }

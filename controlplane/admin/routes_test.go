@@ -4,7 +4,7 @@ import (
 	"strings"
 	"testing"
 
-	"isthmus.dev/isthmus/api/admin"
+	"isthmus.dev/isthmus/api/adminpb"
 	"isthmus.dev/isthmus/config"
 	"isthmus.dev/isthmus/controlplane/world"
 	"isthmus.dev/isthmus/federation/streams"
@@ -60,7 +60,7 @@ spec: {host: reviews.shop.svc.cluster.local}
 	}}
 	snapshot := world.Folded{}.Apply(updates...).Snapshot()
 	var got []string
-	for _, r := range routes(snapshot, asked, &admin.ListRoutesRequest{}) {
+	for _, r := range routes(snapshot, asked, &adminpb.ListRoutesRequest{}) {
 		line := r.Host + " " + r.Object
 		for _, a := range r.AcceptedBy {
 			line += " " + a.Cluster + map[bool]string{true: "+", false: "-"}[a.Accepted] + a.Reason

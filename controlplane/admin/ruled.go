@@ -6,9 +6,9 @@ import (
 	"strings"
 	"time"
 
-	"isthmus.dev/isthmus/api/admin"
+	"isthmus.dev/isthmus/api/adminpb"
 	"isthmus.dev/isthmus/controlplane/explain"
-	"isthmus.dev/isthmus/controlplane/stat"
+	"isthmus.dev/isthmus/controlplane/telemetry/stat"
 	"isthmus.dev/isthmus/controlplane/translate/build"
 	"isthmus.dev/isthmus/controlplane/world"
 	"isthmus.dev/isthmus/mesh"
@@ -17,11 +17,11 @@ import (
 )
 
 // routeStats are the requests that each rule took.
-func (s *meshServer) routeStats(r *admin.StatRequest, m *moment, window time.Duration) *admin.StatResponse {
+func (s *meshServer) routeStats(r *adminpb.StatRequest, m *moment, window time.Duration) *adminpb.StatResponse {
 	snapshot, now := m.snapshot, m.now()
 	ruler := ruler{snapshot, map[stat.Ruled]stat.Rule{}}
 	seen := stat.Seen{Now: now, Window: m.traffic.Window(now, window)}
-	out := &admin.StatResponse{SpanMs: seen.Window.Span.Milliseconds()}
+	out := &adminpb.StatResponse{SpanMs: seen.Window.Span.Milliseconds()}
 	for _, row := range stat.Routes(seen, selfOf(snapshot), ruler.by, written(snapshot)) {
 		if r.GetNamespace() != "" && row.Namespace != r.GetNamespace() || r.GetName() != "" && row.Row.Name != r.GetName() {
 			continue
@@ -119,7 +119,7 @@ func written(s *world.Snapshot) (out []stat.Rule) {
 }
 
 // measure says beside what should become of a call what has become of such calls in the last minute. From outside people call, not workloads.
-func (m *moment) measure(a *explain.Answer, out *admin.ExplainResponse) {
+func (m *moment) measure(a *explain.Answer, out *adminpb.ExplainResponse) {
 	of := m.snapshot
 	caller := of.Workloads.At(a.From)
 	if m.traffic == nil || caller == nil || a.Outside != "" {

@@ -4,7 +4,7 @@
 // It holds no state. It writes to the [Registry], from where a change comes back to
 // the owner of the state like any other, and reads the published snapshot. What the
 // federation does (found, join, leave, tokens) is delegated to [Federation].
-// Errors travel with code and hint, see internal/hint/wire.
+// Errors travel with code and hint, see api/rpc/rpcerror.
 package admin
 
 import (
@@ -19,28 +19,21 @@ import (
 	"google.golang.org/grpc/health"
 	healthpb "google.golang.org/grpc/health/grpc_health_v1"
 
-	"isthmus.dev/isthmus/api/admin"
+	"isthmus.dev/isthmus/api/adminpb"
 	"isthmus.dev/isthmus/api/rpc/adminrpc"
+	"isthmus.dev/isthmus/api/rpc/rpcerror"
 	"isthmus.dev/isthmus/config"
-	"isthmus.dev/isthmus/controlplane/event"
-	"isthmus.dev/isthmus/controlplane/internal/clusterdrain"
-	"isthmus.dev/isthmus/controlplane/internal/diagnosis"
-	"isthmus.dev/isthmus/controlplane/past"
+	"isthmus.dev/isthmus/controlplane/admin/clusterdrain"
+	"isthmus.dev/isthmus/controlplane/platform/backup"
+	"isthmus.dev/isthmus/controlplane/telemetry/event"
+	"isthmus.dev/isthmus/controlplane/telemetry/history"
+	"isthmus.dev/isthmus/controlplane/telemetry/stat"
 	"isthmus.dev/isthmus/controlplane/translate/build"
 	"isthmus.dev/isthmus/controlplane/world"
 	"isthmus.dev/isthmus/federation/audit"
 	"isthmus.dev/isthmus/federation/streams"
-	"isthmus.dev/isthmus/internal/backup"
-	"isthmus.dev/isthmus/internal/hint/wire"
-	"isthmus.dev/isthmus/internal/levels"
-	"isthmus.dev/isthmus/internal/rpc/addressadmin"
-	"isthmus.dev/isthmus/internal/rpc/drainadmin"
-	"isthmus.dev/isthmus/internal/rpc/inspectadmin"
-	"isthmus.dev/isthmus/internal/rpc/profileadmin"
-	"isthmus.dev/isthmus/internal/rpc/restoreadmin"
-	"isthmus.dev/isthmus/internal/rpc/rootadmin"
-	"isthmus.dev/isthmus/internal/rpc/transferadmin"
-	"isthmus.dev/isthmus/internal/unixsocket"
+	"isthmus.dev/isthmus/internal/loglevel"
+	"isthmus.dev/isthmus/internal/netlisten"
 	"isthmus.dev/isthmus/mesh"
 )
 
@@ -49,35 +42,35 @@ const maxRequest = config.MaxInputBytes + 16<<20
 
 // Federation founds, joins and shows a federation, and answers for this control plane.
 type Federation interface {
-	Status(context.Context, *admin.StatusRequest) (*admin.StatusResponse, error)
-	Init(context.Context, *admin.InitRequest) (*admin.InitResponse, error)
-	CreateToken(context.Context, *admin.CreateTokenRequest) (*admin.CreateTokenResponse, error)
-	ListTokens(context.Context, *admin.ListTokensRequest) (*admin.ListTokensResponse, error)
-	RevokeToken(context.Context, *admin.RevokeTokenRequest) (*admin.RevokeTokenResponse, error)
-	Join(context.Context, *admin.JoinRequest) (*admin.JoinResponse, error)
-	Leave(context.Context, *admin.LeaveRequest) (*admin.LeaveResponse, error)
-	ListClusters(context.Context, *admin.ListClustersRequest) (*admin.ListClustersResponse, error)
-	EvictCluster(context.Context, *admin.EvictClusterRequest) (*admin.EvictClusterResponse, error)
-	BlockCluster(context.Context, *admin.BlockClusterRequest) (*admin.BlockClusterResponse, error)
-	GrantNamespaces(context.Context, *admin.GrantNamespacesRequest) (*admin.GrantNamespacesResponse, error)
+	Status(context.Context, *adminpb.StatusRequest) (*adminpb.StatusResponse, error)
+	Init(context.Context, *adminpb.InitRequest) (*adminpb.InitResponse, error)
+	CreateToken(context.Context, *adminpb.CreateTokenRequest) (*adminpb.CreateTokenResponse, error)
+	ListTokens(context.Context, *adminpb.ListTokensRequest) (*adminpb.ListTokensResponse, error)
+	RevokeToken(context.Context, *adminpb.RevokeTokenRequest) (*adminpb.RevokeTokenResponse, error)
+	Join(context.Context, *adminpb.JoinRequest) (*adminpb.JoinResponse, error)
+	Leave(context.Context, *adminpb.LeaveRequest) (*adminpb.LeaveResponse, error)
+	ListClusters(context.Context, *adminpb.ListClustersRequest) (*adminpb.ListClustersResponse, error)
+	EvictCluster(context.Context, *adminpb.EvictClusterRequest) (*adminpb.EvictClusterResponse, error)
+	BlockCluster(context.Context, *adminpb.BlockClusterRequest) (*adminpb.BlockClusterResponse, error)
+	GrantNamespaces(context.Context, *adminpb.GrantNamespacesRequest) (*adminpb.GrantNamespacesResponse, error)
 }
 
 // Trust shows the federation's roots, and replaces them.
 type Trust interface {
-	TrustStatus(context.Context, *admin.TrustStatusRequest) (*admin.TrustStatusResponse, error)
-	VerifyTrust(context.Context, *admin.VerifyTrustRequest) (*admin.VerifyTrustResponse, error)
-	RotateRoot(context.Context, *admin.RotateRootRequest) (*admin.RotateRootResponse, error)
-	ResumeRotation(context.Context, *admin.ResumeRotationRequest) (*admin.ResumeRotationResponse, error)
-	AbortRotation(context.Context, *admin.AbortRotationRequest) (*admin.AbortRotationResponse, error)
-	BackupAuthority(context.Context, *admin.BackupAuthorityRequest) (*admin.BackupAuthorityResponse, error)
-	RenewRecovery(context.Context, *admin.RenewRecoveryRequest) (*admin.RenewRecoveryResponse, error)
-	RestoreAuthority(context.Context, *admin.RestoreAuthorityRequest) (*admin.RestoreAuthorityResponse, error)
-	TrustBundle(context.Context, *admin.TrustBundleRequest) (*admin.TrustBundleResponse, error)
-	MakeLink(context.Context, *admin.MakeLinkRequest) (*admin.Link, error)
-	ListLinks(context.Context, *admin.ListLinksRequest) (*admin.ListLinksResponse, error)
-	AcceptLink(context.Context, *admin.AcceptLinkRequest) (*admin.Link, error)
-	RemoveLink(context.Context, *admin.RemoveLinkRequest) (*admin.Link, error)
-	ServeBundle(context.Context, *admin.ServeBundleRequest) (*admin.Link, error)
+	TrustStatus(context.Context, *adminpb.TrustStatusRequest) (*adminpb.TrustStatusResponse, error)
+	VerifyTrust(context.Context, *adminpb.VerifyTrustRequest) (*adminpb.VerifyTrustResponse, error)
+	RotateRoot(context.Context, *adminpb.RotateRootRequest) (*adminpb.RotateRootResponse, error)
+	ResumeRotation(context.Context, *adminpb.ResumeRotationRequest) (*adminpb.ResumeRotationResponse, error)
+	AbortRotation(context.Context, *adminpb.AbortRotationRequest) (*adminpb.AbortRotationResponse, error)
+	BackupAuthority(context.Context, *adminpb.BackupAuthorityRequest) (*adminpb.BackupAuthorityResponse, error)
+	RenewRecovery(context.Context, *adminpb.RenewRecoveryRequest) (*adminpb.RenewRecoveryResponse, error)
+	RestoreAuthority(context.Context, *adminpb.RestoreAuthorityRequest) (*adminpb.RestoreAuthorityResponse, error)
+	TrustBundle(context.Context, *adminpb.TrustBundleRequest) (*adminpb.TrustBundleResponse, error)
+	MakeLink(context.Context, *adminpb.MakeLinkRequest) (*adminpb.Link, error)
+	ListLinks(context.Context, *adminpb.ListLinksRequest) (*adminpb.ListLinksResponse, error)
+	AcceptLink(context.Context, *adminpb.AcceptLinkRequest) (*adminpb.Link, error)
+	RemoveLink(context.Context, *adminpb.RemoveLinkRequest) (*adminpb.Link, error)
+	ServeBundle(context.Context, *adminpb.ServeBundleRequest) (*adminpb.Link, error)
 }
 
 // Workloads issues what proxies need to get their identity.
@@ -105,13 +98,13 @@ type Config struct {
 	// Drain moves traffic away from this cluster. It may be nil.
 	Drain *clusterdrain.Controller
 	// Inspection describes workloads, gateways and access to services. It may be nil.
-	Inspection inspectadmin.InspectionServer
+	Inspection adminrpc.InspectionServer
 	// Roots has a corporate CA certify the root CAs. It may be nil.
-	Roots rootadmin.RootCertificationServer
+	Roots adminrpc.RootCertificationServer
 	// Transfer moves the role of the authority. It may be nil.
-	Transfer transferadmin.TransferServer
+	Transfer adminrpc.TransferServer
 	// Restores confirms a restore. It may be nil.
-	Restores restoreadmin.RestoresServer
+	Restores adminrpc.RestoresServer
 	// Machines enrolls machines. It may be nil.
 	Machines adminrpc.MachinesServer
 	// Listening, if set, is called once Run accepts connections.
@@ -121,11 +114,11 @@ type Config struct {
 	// Lacks reports whether a sidecar that loads hosts on demand has not loaded one. It may be nil.
 	Lacks func(mesh.ProxyID, mesh.Host) bool
 	// Proxies shows what each proxy has taken.
-	Proxies func() []*admin.Proxy
+	Proxies func() []*adminpb.Proxy
 	// Inspect asks one of them about its Envoy.
 	Inspect Inspect
 	// Checks are shown after the server's own (registry, state, peers, proxies).
-	Checks func(context.Context) []*admin.Check
+	Checks func(context.Context) []*adminpb.Check
 	// Reckon says what exporting one more service would come to, before it is done; nil: it is not asked.
 	Reckon func(mesh.ServiceName) []mesh.Finding
 	// AskRules asks the other members what they made of the rules of this cluster, until ctx ends.
@@ -136,7 +129,7 @@ type Config struct {
 	// Traffic is what has been counted of calls.
 	Traffic Traffic
 	// Failures are the causes of failures that other clusters report; nil: none.
-	Failures *diagnosis.Reports
+	Failures *stat.DiagnosisReports
 	// Look has the other clusters tell more of it until ctx ends, or they have. It gives the time between two reports of each.
 	Look func(ctx context.Context) map[mesh.ClusterName]time.Duration
 	// Traces are the requests that proxies have seen span by span.
@@ -146,7 +139,7 @@ type Config struct {
 	// Tap shows calls as they happen; nil: it is not allowed.
 	Tap Tap
 	// Past is what was known in the past hour.
-	Past *past.History
+	Past *history.History
 	// Events is what has happened.
 	Events *event.Ring
 	// Observers are the programs elsewhere that may read telemetry.
@@ -186,7 +179,7 @@ func New(config Config) *Server {
 // Run listens and serves until ctx ends; its error is then nil. Calls under way get
 // a second to end, and another to be cut off.
 func (s *Server) Run(ctx context.Context) error {
-	listener, err := unixsocket.Listen(s.config.Socket)
+	listener, err := netlisten.Private(s.config.Socket)
 	if err != nil {
 		return err
 	}
@@ -198,7 +191,7 @@ func (s *Server) Run(ctx context.Context) error {
 
 // Serve is Run on a listener that is there already.
 func (s *Server) Serve(ctx context.Context, listener net.Listener) error {
-	options := slices.Concat(wire.ServerOptions(s.config.Logger), wire.CheckRelease("this CLI"), s.config.identifyCallers(),
+	options := slices.Concat(rpcerror.ServerOptions(s.config.Logger), rpcerror.CheckRelease("this CLI"), s.config.identifyCallers(),
 		s.config.afterWhole(), []grpc.ServerOption{adminrpc.HandingOver(), grpc.MaxRecvMsgSize(maxRequest)})
 	server := grpc.NewServer(options...)
 	adminrpc.RegisterConfigServer(server, &objects{config: s.config})
@@ -212,23 +205,23 @@ func (s *Server) Serve(ctx context.Context, listener net.Listener) error {
 	if s.config.Gateways != nil {
 		adminrpc.RegisterGatewaysServer(server, s.config.Gateways)
 	}
-	if addresses, ok := s.config.Gateways.(addressadmin.AddressesServer); ok {
-		addressadmin.RegisterAddressesServer(server, addresses)
+	if addresses, ok := s.config.Gateways.(adminrpc.AddressesServer); ok {
+		adminrpc.RegisterAddressesServer(server, addresses)
 	}
 	if s.config.Drain != nil {
-		drainadmin.RegisterDrainServer(server, &drainServer{drain: s.config.Drain, mesh: &meshServer{config: s.config}})
+		adminrpc.RegisterDrainServer(server, &drainServer{drain: s.config.Drain, mesh: &meshServer{config: s.config}})
 	}
 	if s.config.Inspection != nil {
-		inspectadmin.RegisterInspectionServer(server, s.config.Inspection)
+		adminrpc.RegisterInspectionServer(server, s.config.Inspection)
 	}
 	if s.config.Roots != nil {
-		rootadmin.RegisterRootCertificationServer(server, s.config.Roots)
+		adminrpc.RegisterRootCertificationServer(server, s.config.Roots)
 	}
 	if s.config.Transfer != nil {
-		transferadmin.RegisterTransferServer(server, s.config.Transfer)
+		adminrpc.RegisterTransferServer(server, s.config.Transfer)
 	}
 	if s.config.Restores != nil {
-		restoreadmin.RegisterRestoresServer(server, s.config.Restores)
+		adminrpc.RegisterRestoresServer(server, s.config.Restores)
 	}
 	if s.config.Machines != nil {
 		adminrpc.RegisterMachinesServer(server, s.config.Machines)
@@ -236,13 +229,13 @@ func (s *Server) Serve(ctx context.Context, listener net.Listener) error {
 	if s.config.Secrets != nil {
 		adminrpc.RegisterSecretsServer(server, &secretServer{config: s.config})
 	}
-	if l := levels.From(s.config.Logger); l != nil {
+	if l := loglevel.From(s.config.Logger); l != nil {
 		adminrpc.RegisterProgramServer(server, &programServer{levels: l})
 	}
 	if s.config.Observers != nil {
 		adminrpc.RegisterObserversServer(server, &observerServer{observers: s.config.Observers})
 	}
-	profileadmin.RegisterProfilerServer(server, &profileServer{mesh: &meshServer{config: s.config}})
+	adminrpc.RegisterProfilerServer(server, &profileServer{mesh: &meshServer{config: s.config}})
 	adminrpc.RegisterAdminCredentialsServer(server, &credentialServer{config: s.config})
 	adminrpc.RegisterBackupsServer(server, &backupServer{config: s.config})
 	healthpb.RegisterHealthServer(server, health.NewServer())

@@ -15,10 +15,10 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
-	"isthmus.dev/isthmus/api/admin"
+	"isthmus.dev/isthmus/api/adminpb"
 	"isthmus.dev/isthmus/api/rpc/adminrpc"
 	"isthmus.dev/isthmus/config"
-	"isthmus.dev/isthmus/controlplane/internal/problems"
+	"isthmus.dev/isthmus/controlplane/checks/problems"
 	"isthmus.dev/isthmus/controlplane/world"
 	"isthmus.dev/isthmus/internal/hint"
 	"isthmus.dev/isthmus/mesh"
@@ -38,7 +38,7 @@ type meshServer struct {
 }
 
 // ListServices shows every service of this cluster and every import.
-func (s *meshServer) ListServices(ctx context.Context, r *admin.ListServicesRequest) (*admin.ListServicesResponse, error) {
+func (s *meshServer) ListServices(ctx context.Context, r *adminpb.ListServicesRequest) (*adminpb.ListServicesResponse, error) {
 	m, err := s.config.moment(r)
 	if err != nil {
 		return nil, err
@@ -49,9 +49,9 @@ func (s *meshServer) ListServices(ctx context.Context, r *admin.ListServicesRequ
 	})
 	all := services(m.snapshot, names, m.taken())
 	if r.GetNamespace() != "" || r.GetIn() != "" {
-		all = slices.DeleteFunc(all, func(one *admin.Service) bool {
+		all = slices.DeleteFunc(all, func(one *adminpb.Service) bool {
 			return r.GetNamespace() != "" && one.GetNamespace() != r.GetNamespace() ||
-				r.GetIn() != "" && !slices.ContainsFunc(one.GetClusters(), func(c *admin.ServiceCluster) bool { return c.GetName() == r.GetIn() })
+				r.GetIn() != "" && !slices.ContainsFunc(one.GetClusters(), func(c *adminpb.ServiceCluster) bool { return c.GetName() == r.GetIn() })
 		})
 	}
 	members, err := s.config.members(ctx, m)
@@ -59,7 +59,7 @@ func (s *meshServer) ListServices(ctx context.Context, r *admin.ListServicesRequ
 		return nil, err
 	}
 	describeExporters(all, m.snapshot, members)
-	return &admin.ListServicesResponse{Services: all}, nil
+	return &adminpb.ListServicesResponse{Services: all}, nil
 }
 
 // exports tells whether a cluster is among those that an import is from; nil is from none.
@@ -83,8 +83,8 @@ func namesOf(snapshot *world.Snapshot, wanted func(mesh.ServiceName) bool) map[m
 // services shows those of some names that there are. It is pure. A service that is exported by any cluster is shown under its clusterset host with every cluster that
 // exports it to this one, as they are merged for proxies; one that this cluster keeps to itself is shown under its local
 // host. Both may be there.
-func services(snapshot *world.Snapshot, names map[mesh.ServiceName]bool, now time.Time) []*admin.Service {
-	var out []*admin.Service
+func services(snapshot *world.Snapshot, names map[mesh.ServiceName]bool, now time.Time) []*adminpb.Service {
+	var out []*adminpb.Service
 	for _, name := range slices.SortedFunc(maps.Keys(names), compareServices) {
 		local, imported := snapshot.Services.At(name), snapshot.Imports.At(name)
 		exported := local != nil && local.Export != nil
@@ -127,21 +127,21 @@ func compareServices(a, b mesh.ServiceName) int {
 	return cmp.Or(cmp.Compare(a.Namespace, b.Namespace), cmp.Compare(a.Name, b.Name))
 }
 
-func newService(snapshot *world.Snapshot, name mesh.ServiceName, host mesh.Host, ports []mesh.Port) *admin.Service {
-	out := &admin.Service{Name: name.Name, Namespace: name.Namespace, Host: string(host), Vip: vipOf(snapshot, host)}
+func newService(snapshot *world.Snapshot, name mesh.ServiceName, host mesh.Host, ports []mesh.Port) *adminpb.Service {
+	out := &adminpb.Service{Name: name.Name, Namespace: name.Namespace, Host: string(host), Vip: vipOf(snapshot, host)}
 	for _, p := range ports {
-		out.Ports = append(out.Ports, &admin.ServicePort{Name: p.Name, Port: p.Number, Protocol: string(p.Protocol)})
+		out.Ports = append(out.Ports, &adminpb.ServicePort{Name: p.Name, Port: p.Number, Protocol: string(p.Protocol)})
 	}
 	return out
 }
 
 // ownInstances counts the workloads of a service of this cluster.
-func ownInstances(snapshot *world.Snapshot, service *mesh.Service) *admin.ServiceCluster {
+func ownInstances(snapshot *world.Snapshot, service *mesh.Service) *adminpb.ServiceCluster {
 	self, region := mesh.ClusterName(aloneName), ""
 	if t := snapshot.Trust; t != nil {
 		self, region = t.Self, regionOf(t, t.Self)
 	}
-	out := &admin.ServiceCluster{Name: string(self), Localities: map[string]uint32{}}
+	out := &adminpb.ServiceCluster{Name: string(self), Localities: map[string]uint32{}}
 	if service.Outside != nil {
 		for _, e := range service.Outside.Endpoints { // nobody looks whether they answer
 			count(out, region, e.Zone, true)
@@ -156,7 +156,7 @@ func ownInstances(snapshot *world.Snapshot, service *mesh.Service) *admin.Servic
 	return out
 }
 
-func count(out *admin.ServiceCluster, region, zone string, ready bool) {
+func count(out *adminpb.ServiceCluster, region, zone string, ready bool) {
 	out.Total++
 	place := region + "/" + zone
 	if _, known := out.Localities[place]; !known {
@@ -169,8 +169,8 @@ func count(out *admin.ServiceCluster, region, zone string, ready bool) {
 }
 
 // peersInstances sums up what a peer's catalogue says; c is that catalogue.
-func peersInstances(e *mesh.Exporter, c *mesh.Catalogue, now time.Time) *admin.ServiceCluster {
-	out := &admin.ServiceCluster{Name: string(e.Cluster), Slots: uint32(len(e.Remote.Slots)), Localities: map[string]uint32{}}
+func peersInstances(e *mesh.Exporter, c *mesh.Catalogue, now time.Time) *adminpb.ServiceCluster {
+	out := &adminpb.ServiceCluster{Name: string(e.Cluster), Slots: uint32(len(e.Remote.Slots)), Localities: map[string]uint32{}}
 	if c != nil && c.ReceivedUnixMs > 0 {
 		out.AgeSeconds = max(0, now.Sub(time.UnixMilli(c.ReceivedUnixMs)).Seconds())
 	}
@@ -190,7 +190,7 @@ func regionOf(t *mesh.Trust, c mesh.ClusterName) string {
 }
 
 // ExportService writes, narrows or deletes the ServiceExport of a service.
-func (s *meshServer) ExportService(ctx context.Context, request *admin.ExportServiceRequest) (*admin.ExportServiceResponse, error) {
+func (s *meshServer) ExportService(ctx context.Context, request *adminpb.ExportServiceRequest) (*adminpb.ExportServiceResponse, error) {
 	name := mesh.ServiceName{Namespace: namespaceOf(request.GetNamespace()), Name: request.GetName()}
 	if request.GetUnexport() {
 		return s.unexport(ctx, name, request.GetTo())
@@ -217,7 +217,7 @@ func (s *meshServer) ExportService(ctx context.Context, request *admin.ExportSer
 	return response, nil
 }
 
-func (s *meshServer) putExport(ctx context.Context, name mesh.ServiceName, to []string, expect int64) (*admin.ExportServiceResponse, error) {
+func (s *meshServer) putExport(ctx context.Context, name mesh.ServiceName, to []string, expect int64) (*adminpb.ExportServiceResponse, error) {
 	to = slices.Compact(slices.Sorted(slices.Values(to)))
 	raw, err := exportObject(name, to, presentExport(s.config.Snapshot(), name))
 	if err != nil {
@@ -226,11 +226,11 @@ func (s *meshServer) putExport(ctx context.Context, name mesh.ServiceName, to []
 	if _, err := s.config.Registry.Commit(ctx, config.Change{Name: exportName(name), JSON: raw, Expect: expect}); err != nil {
 		return nil, conflict(err)
 	}
-	return &admin.ExportServiceResponse{Exported: true, To: to}, nil
+	return &adminpb.ExportServiceResponse{Exported: true, To: to}, nil
 }
 
 // unexport takes an export back from some clusters or, with none, from all.
-func (s *meshServer) unexport(ctx context.Context, name mesh.ServiceName, from []string) (*admin.ExportServiceResponse, error) {
+func (s *meshServer) unexport(ctx context.Context, name mesh.ServiceName, from []string) (*adminpb.ExportServiceResponse, error) {
 	missing := func(whom string) error {
 		return hint.Wrap(hint.Code(status.Errorf(codes.NotFound, "service %s is not exported%s", name, whom), "not_exported"), "list the exported services with isthmus service list")
 	}
@@ -261,7 +261,7 @@ func (s *meshServer) unexport(ctx context.Context, name mesh.ServiceName, from [
 	if err := s.config.Registry.Delete(ctx, exportName(name), stored.Version); err != nil {
 		return nil, conflict(err)
 	}
-	return &admin.ExportServiceResponse{}, nil
+	return &adminpb.ExportServiceResponse{}, nil
 }
 
 // consumers are the clusters of an export's annotation; without one, all that are members now.

@@ -8,7 +8,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 	"google.golang.org/protobuf/testing/protocmp"
 
-	"isthmus.dev/isthmus/api/admin"
+	"isthmus.dev/isthmus/api/adminpb"
 	"isthmus.dev/isthmus/config"
 	"isthmus.dev/isthmus/controlplane/world"
 	"isthmus.dev/isthmus/mesh"
@@ -41,12 +41,12 @@ func TestServices(t *testing.T) {
 		updates = append(updates, mesh.SetWorkload{Workload: &mesh.Workload{Name: pod, Labels: map[string]string{"app": "ratings"}, Zone: "eu-a", Ready: i == 0}})
 	}
 	s := world.Folded{}.Apply(updates...).Snapshot()
-	want := []*admin.Service{
-		{Name: "payroll", Namespace: "shop", Host: "payroll.shop.svc.cluster.local", Clusters: []*admin.ServiceCluster{{Name: "east"}}},
-		{Name: "payroll", Namespace: "shop", Host: "payroll.shop.svc.clusterset.local", Clusters: []*admin.ServiceCluster{
+	want := []*adminpb.Service{
+		{Name: "payroll", Namespace: "shop", Host: "payroll.shop.svc.cluster.local", Clusters: []*adminpb.ServiceCluster{{Name: "east"}}},
+		{Name: "payroll", Namespace: "shop", Host: "payroll.shop.svc.clusterset.local", Clusters: []*adminpb.ServiceCluster{
 			{Name: "west", Healthy: 1, Total: 1, Slots: 1, Localities: map[string]uint32{"us/us-a": 1}, AgeSeconds: 2.5}}},
 		{Name: "ratings", Namespace: "shop", Host: "ratings.shop.svc.clusterset.local", Vip: "240.240.0.9", Exported: true,
-			Ports: []*admin.ServicePort{{Name: "http", Port: 8080, Protocol: "http"}}, Clusters: []*admin.ServiceCluster{
+			Ports: []*adminpb.ServicePort{{Name: "http", Port: 8080, Protocol: "http"}}, Clusters: []*adminpb.ServiceCluster{
 				{Name: "east", Healthy: 1, Total: 2, Slots: 2, Localities: map[string]uint32{"eu/eu-a": 1}},
 				{Name: "west", Healthy: 2, Total: 3, Slots: 2, Localities: map[string]uint32{"us/us-a": 2}, AgeSeconds: 2.5}}},
 	}

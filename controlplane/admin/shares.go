@@ -8,9 +8,9 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
-	"isthmus.dev/isthmus/api/admin"
+	"isthmus.dev/isthmus/api/adminpb"
 	"isthmus.dev/isthmus/controlplane/explain"
-	"isthmus.dev/isthmus/controlplane/forecast"
+	"isthmus.dev/isthmus/controlplane/explain/forecast"
 	"isthmus.dev/isthmus/internal/hint"
 	"isthmus.dev/isthmus/mesh"
 )
@@ -25,13 +25,13 @@ const (
 )
 
 // ListShares says where the calls for a service go, beside where they should.
-func (s *meshServer) ListShares(ctx context.Context, r *admin.ListSharesRequest) (*admin.ListSharesResponse, error) {
+func (s *meshServer) ListShares(ctx context.Context, r *adminpb.ListSharesRequest) (*adminpb.ListSharesResponse, error) {
 	m, ok := s.config.now()
 	if !ok {
 		return s.UnimplementedMeshServer.ListShares(ctx, r)
 	}
 	if m.Snapshot.Trust == nil {
-		return &admin.ListSharesResponse{}, nil // alone it serves no proxies
+		return &adminpb.ListSharesResponse{}, nil // alone it serves no proxies
 	}
 	name := mesh.ServiceName{Namespace: namespaceOf(r.GetNamespace()), Name: r.GetName()}
 	if m.Snapshot.Services.At(name) == nil && m.Snapshot.Imports.At(name) == nil {
@@ -41,7 +41,7 @@ func (s *meshServer) ListShares(ctx context.Context, r *admin.ListSharesRequest)
 		of, _ := mesh.ServiceOf(c.Host)
 		return of != name
 	})
-	out := &admin.ListSharesResponse{}
+	out := &adminpb.ListSharesResponse{}
 	for _, c := range calls[:min(len(calls), mostShares)] {
 		q, there := c.Question(m)
 		if !there {
@@ -56,7 +56,7 @@ func (s *meshServer) ListShares(ctx context.Context, r *admin.ListSharesRequest)
 		if answer.Chosen && c.Host == name.ClusterSetHost() { // connections to local pods count under the local name
 			answer.Shares = slices.DeleteFunc(answer.Shares, func(s explain.Share) bool { return s.Cluster == m.Snapshot.Trust.Self })
 		}
-		one := &admin.Shares{Namespace: c.Namespace, Workload: c.Workload, Host: string(c.Host), Number: c.Number, Answer: wireAnswer(answer)}
+		one := &adminpb.Shares{Namespace: c.Namespace, Workload: c.Workload, Host: string(c.Host), Number: c.Number, Answer: wireAnswer(answer)}
 		(&moment{snapshot: m.Snapshot, traffic: s.config.Traffic}).measure(answer, one.Answer)
 		s.ejected(ctx, answer, one.Answer)
 		one.Findings = wireFindings(s.config.elsewhere(m, []forecast.Calls{c}))

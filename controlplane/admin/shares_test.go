@@ -9,10 +9,10 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
-	"isthmus.dev/isthmus/api/admin"
-	"isthmus.dev/isthmus/api/workload"
-	"isthmus.dev/isthmus/controlplane/past"
+	"isthmus.dev/isthmus/api/adminpb"
+	"isthmus.dev/isthmus/api/workloadpb"
 	"isthmus.dev/isthmus/controlplane/telemetry"
+	"isthmus.dev/isthmus/controlplane/telemetry/history"
 	"isthmus.dev/isthmus/controlplane/world"
 	"isthmus.dev/isthmus/mesh"
 	"isthmus.dev/isthmus/mesh/traffic"
@@ -43,17 +43,17 @@ func TestListShares(t *testing.T) {
 				traffic.Counts{Requests: n, Buckets: [len(traffic.Bounds) + 1]uint64{1: n}})
 		}
 		s := explainer(t, state).(*meshServer)
-		s.config.Snapshot, s.config.Traffic, s.config.Past = func() *world.Snapshot { return snapshot }, store, &past.History{}
+		s.config.Snapshot, s.config.Traffic, s.config.Past = func() *world.Snapshot { return snapshot }, store, &history.History{}
 		asked := 0
-		s.config.Inspect = func(_ context.Context, proxy mesh.ProxyID, _ *workload.Question, take func([]byte) error) error {
+		s.config.Inspect = func(_ context.Context, proxy mesh.ProxyID, _ *workloadpb.Question, take func([]byte) error) error {
 			if asked++; proxy.Instance != "ratings-a" {
 				t.Errorf("%s: %v is asked", test.why, proxy)
 			}
 			return take(zipped(`{"cluster_statuses":[{"name":"outbound|80|b|ratings.shop.svc.cluster.local","host_statuses":[` +
 				`{"address":{"socket_address":{"address":"10.0.0.2","port_value":80}},"health_status":{"failed_outlier_check":true}}]}]}`))
 		}
-		s.config.Past.Add(past.Moment{At: time.Now().Add(-test.since), Snapshot: snapshot})
-		r, err := s.ListShares(t.Context(), &admin.ListSharesRequest{Namespace: "shop", Name: "ratings"})
+		s.config.Past.Add(history.Moment{At: time.Now().Add(-test.since), Snapshot: snapshot})
+		r, err := s.ListShares(t.Context(), &adminpb.ListSharesRequest{Namespace: "shop", Name: "ratings"})
 		if err != nil || len(r.GetCalls()) != 1 {
 			t.Fatalf("%s: %v, %v, want one caller", test.why, r, err)
 		}
@@ -84,10 +84,10 @@ func TestListShares(t *testing.T) {
 	}
 	s := explainer(t, state).(*meshServer)
 	s.config.Traffic = telemetry.New(func() mesh.ClusterName { return "east" })
-	if r, err := s.ListShares(t.Context(), &admin.ListSharesRequest{Namespace: "shop", Name: "ratings"}); err != nil || len(r.GetCalls()) != 0 {
+	if r, err := s.ListShares(t.Context(), &adminpb.ListSharesRequest{Namespace: "shop", Name: "ratings"}); err != nil || len(r.GetCalls()) != 0 {
 		t.Errorf("nobody calls it: %v, %v", r, err)
 	}
-	if _, err := s.ListShares(t.Context(), &admin.ListSharesRequest{Namespace: "shop", Name: "nothing"}); status.Code(err) != codes.NotFound {
+	if _, err := s.ListShares(t.Context(), &adminpb.ListSharesRequest{Namespace: "shop", Name: "nothing"}); status.Code(err) != codes.NotFound {
 		t.Errorf("there is no such service: %v", err)
 	}
 }

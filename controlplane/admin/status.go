@@ -7,7 +7,6 @@ import (
 
 	"isthmus.dev/isthmus/config"
 	"isthmus.dev/isthmus/controlplane/analyze"
-	"isthmus.dev/isthmus/controlplane/internal/exportcheck"
 	"isthmus.dev/isthmus/controlplane/world"
 	"isthmus.dev/isthmus/mesh"
 )
@@ -73,8 +72,8 @@ func statusOf(analyzer *analyze.Analyzer, name mesh.ObjectName, asked *acceptanc
 			valid.Status, valid.Reason, valid.Message = "False", mesh.CodeNotGranted, err.Error()
 		}
 		out.Conditions = append(out.Conditions, valid, conflicting(snapshot, service))
-		if message := exportcheck.Summary(snapshot, service); message != "" {
-			out.Conditions = append(out.Conditions, condition{exportcheck.Condition, "True", exportcheck.Reason, message})
+		if message := analyze.ExportSummary(snapshot, service); message != "" {
+			out.Conditions = append(out.Conditions, condition{analyze.ExportCondition, "True", analyze.ExportReason, message})
 		}
 		out.VIP = vipOf(snapshot, service.ClusterSetHost())
 	case config.KindService:

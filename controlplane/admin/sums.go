@@ -4,9 +4,8 @@ import (
 	"sync"
 	"time"
 
-	"isthmus.dev/isthmus/controlplane/internal/diagnosis"
-	"isthmus.dev/isthmus/controlplane/internal/problems"
-	"isthmus.dev/isthmus/controlplane/stat"
+	"isthmus.dev/isthmus/controlplane/checks/problems"
+	"isthmus.dev/isthmus/controlplane/telemetry/stat"
 	"isthmus.dev/isthmus/mesh"
 )
 
@@ -31,7 +30,7 @@ type sums struct {
 	span  time.Duration
 	rows  []stat.Row
 	edges stat.Set
-	index *diagnosis.Index
+	index *stat.Diagnosis
 
 	failing []problems.Destination
 	remote  map[stat.Service]map[mesh.ClusterName]uint64 // see problems.Remote

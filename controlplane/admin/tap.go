@@ -7,26 +7,26 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
-	"isthmus.dev/isthmus/api/admin"
-	"isthmus.dev/isthmus/api/tap"
+	"isthmus.dev/isthmus/api/adminpb"
+	"isthmus.dev/isthmus/api/tappb"
 	"isthmus.dev/isthmus/internal/hint"
 )
 
 // Tap shows calls as they happen, at most so many a second, until ctx ends or take fails.
-type Tap func(ctx context.Context, filter *tap.Filter, most uint32, take func(*admin.TapResponse) error) error
+type Tap func(ctx context.Context, filter *tappb.Filter, most uint32, take func(*adminpb.TapResponse) error) error
 
 // usualRate is how many calls a second are shown where nobody says otherwise.
 const usualRate = 100
 
 // Tap shows calls for as long as somebody reads.
-func (s *meshServer) Tap(r *admin.TapRequest, stream grpc.ServerStreamingServer[admin.TapResponse]) error {
+func (s *meshServer) Tap(r *adminpb.TapRequest, stream grpc.ServerStreamingServer[adminpb.TapResponse]) error {
 	if s.config.Tap == nil {
 		err := hint.Code(status.Error(codes.FailedPrecondition, "tap is disabled on this control plane"), "tap_off")
 		return hint.Wrap(err, "start the control plane with --allow-tap, or use isthmus stat for request rates")
 	}
 	filter, most := r.GetFilter(), r.GetMost()
 	if filter == nil {
-		filter = &tap.Filter{}
+		filter = &tappb.Filter{}
 	}
 	if most == 0 {
 		most = usualRate

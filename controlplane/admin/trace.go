@@ -7,8 +7,8 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
-	"isthmus.dev/isthmus/api/admin"
-	"isthmus.dev/isthmus/controlplane/trace"
+	"isthmus.dev/isthmus/api/adminpb"
+	"isthmus.dev/isthmus/controlplane/telemetry/trace"
 	"isthmus.dev/isthmus/internal/hint"
 	"isthmus.dev/isthmus/mesh/traffic"
 )
@@ -26,7 +26,7 @@ type Traces interface {
 var errNoTraces = status.Error(codes.Unimplemented, "this control plane does not store traces")
 
 // ListTraces gives the newest traces that this cluster's proxies had a part in.
-func (s *meshServer) ListTraces(_ context.Context, r *admin.ListTracesRequest) (*admin.ListTracesResponse, error) {
+func (s *meshServer) ListTraces(_ context.Context, r *adminpb.ListTracesRequest) (*adminpb.ListTracesResponse, error) {
 	if s.config.Traces == nil {
 		return nil, errNoTraces
 	}
@@ -46,12 +46,12 @@ func (s *meshServer) ListTraces(_ context.Context, r *admin.ListTracesRequest) (
 	}
 	snapshot := s.config.Snapshot()
 	settings := snapshot.Mesh.ProtocolSettings()
-	out := &admin.ListTracesResponse{TracingOff: !settings.Tracer && settings.Traced == ""}
+	out := &adminpb.ListTracesResponse{TracingOff: !settings.Tracer && settings.Traced == ""}
 	if out.TracingOff && !settings.NoTracing {
 		out.RootNamespace = snapshot.Root()
 	}
 	for _, t := range s.config.Traces.Search(q) {
-		view := &admin.Trace{Id: t.ID.String(), Root: newSpan(&t.Root), TookNs: int64(t.Took), Spans: uint32(t.Spans), Failed: uint32(t.Failed)}
+		view := &adminpb.Trace{Id: t.ID.String(), Root: newSpan(&t.Root), TookNs: int64(t.Took), Spans: uint32(t.Spans), Failed: uint32(t.Failed)}
 		for _, c := range t.Clusters {
 			view.Clusters = append(view.Clusters, string(c))
 		}
@@ -61,7 +61,7 @@ func (s *meshServer) ListTraces(_ context.Context, r *admin.ListTracesRequest) (
 }
 
 // GetTrace gives all that is known of a trace.
-func (s *meshServer) GetTrace(ctx context.Context, r *admin.GetTraceRequest) (*admin.GetTraceResponse, error) {
+func (s *meshServer) GetTrace(ctx context.Context, r *adminpb.GetTraceRequest) (*adminpb.GetTraceResponse, error) {
 	if s.config.Traces == nil {
 		return nil, errNoTraces
 	}
@@ -74,7 +74,7 @@ func (s *meshServer) GetTrace(ctx context.Context, r *admin.GetTraceRequest) (*a
 		err := hint.Code(status.Errorf(codes.NotFound, "trace %s not found", id), "not_found")
 		return nil, hint.Wrap(err, "by default, only 1% of requests are traced, plus those with a sampled traceparent header; spans take a few seconds to arrive, and the oldest traces are dropped")
 	}
-	out := &admin.GetTraceResponse{Hidden: uint32(whole.Hidden)}
+	out := &adminpb.GetTraceResponse{Hidden: uint32(whole.Hidden)}
 	for i := range whole.Spans {
 		out.Spans = append(out.Spans, newSpan(&whole.Spans[i]))
 	}
@@ -84,9 +84,9 @@ func (s *meshServer) GetTrace(ctx context.Context, r *admin.GetTraceRequest) (*a
 	return out, nil
 }
 
-func newSpan(s *traffic.Span) *admin.Span {
+func newSpan(s *traffic.Span) *adminpb.Span {
 	self := s.Self()
-	out := &admin.Span{
+	out := &adminpb.Span{
 		Id: s.ID.String(), Cluster: string(self.Cluster), Namespace: self.Namespace, Workload: self.Workload, Name: s.Name(), Kind: s.Kind(),
 		StartNs: s.Start.UnixNano(), TookNs: int64(s.Took), Failed: s.Failed(), Attributes: map[string]string{},
 	}

@@ -13,15 +13,15 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
-	"isthmus.dev/isthmus/api/admin"
-	"isthmus.dev/isthmus/api/workload"
-	"isthmus.dev/isthmus/controlplane/internal/problems"
-	"isthmus.dev/isthmus/controlplane/stat"
+	"isthmus.dev/isthmus/api/adminpb"
+	"isthmus.dev/isthmus/api/workloadpb"
+	"isthmus.dev/isthmus/controlplane/checks/problems"
 	"isthmus.dev/isthmus/controlplane/telemetry"
+	"isthmus.dev/isthmus/controlplane/telemetry/stat"
 	"isthmus.dev/isthmus/controlplane/world"
-	"isthmus.dev/isthmus/internal/health"
 	"isthmus.dev/isthmus/internal/hint"
 	"isthmus.dev/isthmus/mesh"
+	"isthmus.dev/isthmus/mesh/health"
 	"isthmus.dev/isthmus/mesh/traffic"
 )
 
@@ -67,7 +67,7 @@ func (s *meshServer) window(ms int64) (time.Duration, error) {
 }
 
 // Stat adds up calls by where they went. What is known to be there has a row, called or not.
-func (s *meshServer) Stat(ctx context.Context, r *admin.StatRequest) (*admin.StatResponse, error) {
+func (s *meshServer) Stat(ctx context.Context, r *adminpb.StatRequest) (*adminpb.StatResponse, error) {
 	window, m, err := s.trafficOver(ctx, r)
 	if err != nil {
 		return nil, err
@@ -109,7 +109,7 @@ func (s *meshServer) Stat(ctx context.Context, r *admin.StatRequest) (*admin.Sta
 		}
 		return out, seen.Window.Most
 	})
-	out := &admin.StatResponse{SpanMs: sums.span.Milliseconds(), Warning: sums.warning}
+	out := &adminpb.StatResponse{SpanMs: sums.span.Milliseconds(), Warning: sums.warning}
 	for i := range sums.rows {
 		row := &sums.rows[i]
 		if ns != "" && row.Namespace != ns || r.GetName() != "" && row.Name != r.GetName() || r.GetIn() != "" && string(row.Cluster) != r.GetIn() {
@@ -126,8 +126,8 @@ func (s *meshServer) Stat(ctx context.Context, r *admin.StatRequest) (*admin.Sta
 	return out, nil
 }
 
-func newStat(row *stat.Row) *admin.Stat {
-	out := &admin.Stat{
+func newStat(row *stat.Row) *adminpb.Stat {
+	out := &adminpb.Stat{
 		Namespace: row.Namespace, Name: row.Name, Cluster: string(row.Cluster), Calls: newCalls(row.Calls), ByCallers: row.Callers, ByServers: row.Servers,
 		AgeSeconds: row.Age.Seconds(), State: string(row.State), Denials: row.Denials.Message(),
 	}
@@ -141,7 +141,7 @@ func newStat(row *stat.Row) *admin.Stat {
 }
 
 // gatewayStats are the connections that other clusters have made to services of this one.
-func (s *meshServer) gatewayStats(ctx context.Context, r *admin.StatRequest, m *moment, window time.Duration) *admin.StatResponse {
+func (s *meshServer) gatewayStats(ctx context.Context, r *adminpb.StatRequest, m *moment, window time.Duration) *adminpb.StatResponse {
 	snapshot, now := m.snapshot, m.now()
 	self := selfOf(snapshot)
 	var exported []stat.Service
@@ -151,7 +151,7 @@ func (s *meshServer) gatewayStats(ctx context.Context, r *admin.StatRequest, m *
 		}
 	}
 	seen := stat.Seen{Now: now, Window: m.traffic.Window(now, window)}
-	out := &admin.StatResponse{SpanMs: seen.Window.Span.Milliseconds()}
+	out := &adminpb.StatResponse{SpanMs: seen.Window.Span.Milliseconds()}
 	var open map[stat.Service]uint64
 	if m.then == nil { // gateways know the present alone
 		open = s.open(ctx)
@@ -160,12 +160,12 @@ func (s *meshServer) gatewayStats(ctx context.Context, r *admin.StatRequest, m *
 		if r.GetNamespace() != "" && p.Namespace != r.GetNamespace() || r.GetName() != "" && p.Name != r.GetName() {
 			continue
 		}
-		passed := &admin.Passed{Opened: p.Opened, Sent: p.Sent, Received: p.Received}
+		passed := &adminpb.Passed{Opened: p.Opened, Sent: p.Sent, Received: p.Received}
 		if open != nil {
 			passed.Open = new(open[p.Service])
 		}
-		out.Stats = append(out.Stats, &admin.Stat{
-			Namespace: p.Namespace, Name: p.Name, Cluster: string(self), Calls: &admin.Calls{Number: p.Ended + p.Refused, Errors: p.Refused, PerSecond: p.PerSecond}, AgeSeconds: p.Age.Seconds(), State: string(p.State),
+		out.Stats = append(out.Stats, &adminpb.Stat{
+			Namespace: p.Namespace, Name: p.Name, Cluster: string(self), Calls: &adminpb.Calls{Number: p.Ended + p.Refused, Errors: p.Refused, PerSecond: p.PerSecond}, AgeSeconds: p.Age.Seconds(), State: string(p.State),
 			Passed: passed,
 		})
 	}
@@ -192,7 +192,7 @@ func (s *meshServer) open(ctx context.Context) map[stat.Service]uint64 {
 		}
 		namespace, instance, _ := strings.Cut(p.GetInstance(), "/")
 		var zipped bytes.Buffer
-		err := s.config.Inspect(ctx, mesh.ProxyID{Kind: mesh.EastWest, Namespace: namespace, Instance: instance}, &workload.Question{Subject: workload.Subject_SUBJECT_HOSTS}, func(part []byte) error {
+		err := s.config.Inspect(ctx, mesh.ProxyID{Kind: mesh.EastWest, Namespace: namespace, Instance: instance}, &workloadpb.Question{Subject: workloadpb.Subject_SUBJECT_HOSTS}, func(part []byte) error {
 			zipped.Write(part)
 			return nil
 		})
@@ -253,7 +253,7 @@ func callable(snapshot *world.Snapshot, kind stat.Kind) ([]stat.Subject, error) 
 }
 
 // Edges tells who has called whom.
-func (s *meshServer) Edges(r *admin.EdgesRequest, stream grpc.ServerStreamingServer[admin.EdgesResponse]) error {
+func (s *meshServer) Edges(r *adminpb.EdgesRequest, stream grpc.ServerStreamingServer[adminpb.EdgesResponse]) error {
 	window, m, err := s.trafficOver(stream.Context(), r)
 	if err != nil {
 		return err
@@ -274,13 +274,13 @@ func (s *meshServer) Edges(r *admin.EdgesRequest, stream grpc.ServerStreamingSer
 	})
 	choice.Busiest = int(r.GetBusiest())
 	chosen, rest := choice.Of(sums.edges)
-	part := func() *admin.EdgesResponse {
-		return &admin.EdgesResponse{SpanMs: sums.span.Milliseconds(), Rest: uint32(rest), Warning: sums.warning}
+	part := func() *adminpb.EdgesResponse {
+		return &adminpb.EdgesResponse{SpanMs: sums.span.Milliseconds(), Rest: uint32(rest), Warning: sums.warning}
 	}
-	parties := map[traffic.Party]*admin.Party{} // each is at the end of many edges
-	party := func(p traffic.Party) *admin.Party {
+	parties := map[traffic.Party]*adminpb.Party{} // each is at the end of many edges
+	party := func(p traffic.Party) *adminpb.Party {
 		if parties[p] == nil {
-			parties[p] = &admin.Party{Cluster: string(p.Cluster), Namespace: p.Namespace, Workload: p.Workload, Principal: p.Principal}
+			parties[p] = &adminpb.Party{Cluster: string(p.Cluster), Namespace: p.Namespace, Workload: p.Workload, Principal: p.Principal}
 		}
 		return parties[p]
 	}
@@ -295,7 +295,7 @@ func (s *meshServer) Edges(r *admin.EdgesRequest, stream grpc.ServerStreamingSer
 			}
 			out = part()
 		}
-		out.Edges = append(out.Edges, &admin.Edge{
+		out.Edges = append(out.Edges, &adminpb.Edge{
 			Source: party(e.Source), Destination: party(e.Destination), ServiceNamespace: e.Service.Namespace, Service: e.Service.Name,
 			Protocol: string(e.Protocol), Mtls: e.MTLS, Callers: newCalls(e.Callers), Servers: newCalls(e.Servers), Lost: e.Lost, AgeSeconds: e.Age.Seconds(),
 			Denials: e.Denials.Message(),
@@ -311,19 +311,19 @@ const edgesAtOnce = 500
 const mostHops = 10
 
 // newCalls is nil for what is unknown.
-func newCalls(c *stat.Calls) *admin.Calls {
+func newCalls(c *stat.Calls) *adminpb.Calls {
 	if c == nil {
 		return nil
 	}
 	sent, received := c.BytesPerSecond()
-	return &admin.Calls{
+	return &adminpb.Calls{
 		Number: c.Number, Errors: c.Errors, Attempts: c.Attempts, Took: c.Took[:], PerSecond: c.PerSecond(),
 		Open: c.Open, Interrupted: c.Interrupted, SentPerSecond: sent, ReceivedPerSecond: received,
 	}
 }
 
 // checkTraffic looks at whether this cluster's proxies tell what they count. heard is when one last did; zero: never.
-func checkTraffic(proxies []*admin.Proxy, now, heard time.Time) health.Check {
+func checkTraffic(proxies []*adminpb.Proxy, now, heard time.Time) health.Check {
 	connected := 0
 	for _, p := range proxies {
 		if p.GetConnected() {

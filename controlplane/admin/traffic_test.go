@@ -11,13 +11,13 @@ import (
 
 	"google.golang.org/grpc"
 
-	"isthmus.dev/isthmus/api/admin"
+	"isthmus.dev/isthmus/api/adminpb"
 	"isthmus.dev/isthmus/controlplane/telemetry"
 	"isthmus.dev/isthmus/controlplane/world"
-	"isthmus.dev/isthmus/internal/health"
 	"isthmus.dev/isthmus/internal/hint"
-	"isthmus.dev/isthmus/internal/pmap"
+	"isthmus.dev/isthmus/internal/immutable"
 	"isthmus.dev/isthmus/mesh"
+	"isthmus.dev/isthmus/mesh/health"
 	"isthmus.dev/isthmus/mesh/traffic"
 )
 
@@ -26,10 +26,10 @@ func calling() *meshServer {
 	snapshot := member("shop")
 	web := &mesh.Workload{Name: mesh.WorkloadName{Namespace: "shop", Name: "web-1"}, Labels: map[string]string{"app": "web", "version": "v1"}}
 	name, reviews := mesh.ServiceName{Namespace: "shop", Name: "web"}, mesh.ServiceName{Namespace: "shop", Name: "reviews"}
-	snapshot.Workloads = pmap.From(map[mesh.WorkloadName]*mesh.Workload{web.Name: web})
-	snapshot.Services = pmap.From(map[mesh.ServiceName]*mesh.Service{name: {Name: name}, {Namespace: "shop", Name: "idle"}: {}})
-	snapshot.Backends = pmap.From(map[mesh.ServiceName]*mesh.Backends{name: {Instances: []*mesh.Workload{web}}})
-	snapshot.Imports = pmap.From(map[mesh.ServiceName]*mesh.Import{reviews: {Exporters: []mesh.Exporter{{Cluster: "west", Remote: &mesh.ExportedService{}}, {Cluster: "east"}}}})
+	snapshot.Workloads = immutable.From(map[mesh.WorkloadName]*mesh.Workload{web.Name: web})
+	snapshot.Services = immutable.From(map[mesh.ServiceName]*mesh.Service{name: {Name: name}, {Namespace: "shop", Name: "idle"}: {}})
+	snapshot.Backends = immutable.From(map[mesh.ServiceName]*mesh.Backends{name: {Instances: []*mesh.Workload{web}}})
+	snapshot.Imports = immutable.From(map[mesh.ServiceName]*mesh.Import{reviews: {Exporters: []mesh.Exporter{{Cluster: "west", Remote: &mesh.ExportedService{}}, {Cluster: "east"}}}})
 	store := telemetry.New(func() mesh.ClusterName { return "east" })
 	self := traffic.Of("east", web)
 	c := traffic.Counts{Requests: 10}
@@ -42,16 +42,16 @@ func TestStat(t *testing.T) {
 	s := calling()
 	for _, test := range []struct {
 		why     string
-		request *admin.StatRequest
+		request *adminpb.StatRequest
 		want    []string
 	}{
-		{"what could be called has a row", &admin.StatRequest{Kind: "service"}, []string{"shop/reviews west 10 fresh", "shop/web east 0 fresh"}},
-		{"one of them", &admin.StatRequest{Kind: "service", Name: "web", Namespace: "shop"}, []string{"shop/web east 0 fresh"}},
-		{"another namespace has nothing", &admin.StatRequest{Kind: "service", Namespace: "hr"}, nil},
-		{"workloads are those of this cluster, and of others by what was called", &admin.StatRequest{Kind: "workload"}, []string{"shop/web-v1 east 0 fresh"}},
-		{"every member is a cluster", &admin.StatRequest{Kind: "cluster", WindowMs: 10_000}, []string{"/east east 0 fresh", "/west west 10 fresh"}},
-		{"the calls of a namespace, by cluster", &admin.StatRequest{Kind: "cluster", Namespace: "shop"}, []string{"/east east 0 fresh", "/west west 10 fresh"}},
-		{"and of another one", &admin.StatRequest{Kind: "cluster", Namespace: "hr"}, []string{"/east east 0 fresh", "/west west 0 unknown"}},
+		{"what could be called has a row", &adminpb.StatRequest{Kind: "service"}, []string{"shop/reviews west 10 fresh", "shop/web east 0 fresh"}},
+		{"one of them", &adminpb.StatRequest{Kind: "service", Name: "web", Namespace: "shop"}, []string{"shop/web east 0 fresh"}},
+		{"another namespace has nothing", &adminpb.StatRequest{Kind: "service", Namespace: "hr"}, nil},
+		{"workloads are those of this cluster, and of others by what was called", &adminpb.StatRequest{Kind: "workload"}, []string{"shop/web-v1 east 0 fresh"}},
+		{"every member is a cluster", &adminpb.StatRequest{Kind: "cluster", WindowMs: 10_000}, []string{"/east east 0 fresh", "/west west 10 fresh"}},
+		{"the calls of a namespace, by cluster", &adminpb.StatRequest{Kind: "cluster", Namespace: "shop"}, []string{"/east east 0 fresh", "/west west 10 fresh"}},
+		{"and of another one", &adminpb.StatRequest{Kind: "cluster", Namespace: "hr"}, []string{"/east east 0 fresh", "/west west 0 unknown"}},
 	} {
 		response, err := s.Stat(t.Context(), test.request)
 		var got []string
@@ -62,7 +62,7 @@ func TestStat(t *testing.T) {
 			t.Errorf("%s: %v gives %q, %v, want %q", test.why, test.request, got, err, test.want)
 		}
 	}
-	for why, request := range map[string]*admin.StatRequest{"no such kind": {Kind: "planet"}, "a window that ends before it begins": {Kind: "service", WindowMs: -1}, "one that never begins": {Kind: "service", WindowMs: math.MaxInt64}} {
+	for why, request := range map[string]*adminpb.StatRequest{"no such kind": {Kind: "planet"}, "a window that ends before it begins": {Kind: "service", WindowMs: -1}, "one that never begins": {Kind: "service", WindowMs: math.MaxInt64}} {
 		if _, err := s.Stat(t.Context(), request); hint.CodeOf(err) != "usage" {
 			t.Errorf("%s: %v, want wrong usage", why, err)
 		}
@@ -73,13 +73,13 @@ func TestStat(t *testing.T) {
 type edgesTo struct {
 	grpc.ServerStream
 	ctx   context.Context
-	edges []*admin.Edge
+	edges []*adminpb.Edge
 	parts int
 }
 
 func (e *edgesTo) Context() context.Context { return e.ctx }
 
-func (e *edgesTo) Send(r *admin.EdgesResponse) error {
+func (e *edgesTo) Send(r *adminpb.EdgesResponse) error {
 	e.edges, e.parts = append(e.edges, r.GetEdges()...), e.parts+1
 	return nil
 }
@@ -93,10 +93,10 @@ func TestManyEdges(t *testing.T) {
 		store.Add(time.Now(), "east", traffic.Series{Source: from, Destination: traffic.Party{Cluster: "west"}, Service: "reviews.shop.svc.cluster.local", Protocol: mesh.HTTP, Code: 200}, traffic.Counts{Requests: 1})
 	}
 	parts := edgesTo{ctx: t.Context()}
-	if err := s.Edges(&admin.EdgesRequest{}, &parts); err != nil || parts.parts != 3 || len(parts.edges) != 2*edgesAtOnce+2 {
+	if err := s.Edges(&adminpb.EdgesRequest{}, &parts); err != nil || parts.parts != 3 || len(parts.edges) != 2*edgesAtOnce+2 {
 		t.Errorf("%d edges in %d parts, %v", len(parts.edges), parts.parts, err)
 	}
-	if !slices.IsSortedFunc(parts.edges, func(a, b *admin.Edge) int {
+	if !slices.IsSortedFunc(parts.edges, func(a, b *adminpb.Edge) int {
 		return strings.Compare(a.GetSource().GetWorkload(), b.GetSource().GetWorkload())
 	}) {
 		t.Error("they are not in order")
@@ -107,12 +107,12 @@ func TestEdges(t *testing.T) {
 	s := calling()
 	for name, want := range map[string]int{"": 1, "web-v1": 1, "reviews": 1, "payroll": 0} {
 		parts := edgesTo{ctx: t.Context()}
-		if err := s.Edges(&admin.EdgesRequest{Name: name}, &parts); err != nil || len(parts.edges) != want {
+		if err := s.Edges(&adminpb.EdgesRequest{Name: name}, &parts); err != nil || len(parts.edges) != want {
 			t.Errorf("edges of %q: %v, %v, want %d", name, parts.edges, err, want)
 		}
 	}
 	parts := edgesTo{ctx: t.Context()}
-	_ = s.Edges(&admin.EdgesRequest{ByCluster: true}, &parts)
+	_ = s.Edges(&adminpb.EdgesRequest{ByCluster: true}, &parts)
 	if e := parts.edges[0]; e.GetSource().GetCluster() != "east" || e.GetSource().GetWorkload() != "" || e.GetCallers().GetNumber() != 10 || e.Servers != nil || e.Lost != nil {
 		t.Errorf("between clusters: %v; west has told nothing", e)
 	}
@@ -132,7 +132,7 @@ func TestCheckTraffic(t *testing.T) {
 		{"they never did", true, time.Time{}, health.Warn, "none has reported"},
 		{"they have stopped to", true, now.Add(-time.Minute), health.Warn, "for 60 s"},
 	} {
-		got := checkTraffic([]*admin.Proxy{{Connected: test.connected}}, now, test.heard)
+		got := checkTraffic([]*adminpb.Proxy{{Connected: test.connected}}, now, test.heard)
 		if got.Status != test.status || !strings.Contains(got.Message, test.says) {
 			t.Errorf("%s: %v, want %s with %q", test.why, got, test.status, test.says)
 		}
@@ -153,17 +153,17 @@ func TestRules(t *testing.T) {
 	}
 	s := explainer(t, state).(*meshServer)
 	s.config.Snapshot, s.config.Traffic = func() *world.Snapshot { return snapshot }, store
-	response, err := s.Stat(t.Context(), &admin.StatRequest{Kind: "route", Namespace: "shop", Name: "ratings"})
+	response, err := s.Stat(t.Context(), &adminpb.StatRequest{Kind: "route", Namespace: "shop", Name: "ratings"})
 	if err != nil || len(response.GetStats()) != 1 {
 		t.Fatalf("%v, %v, want the one rule", response, err)
 	}
 	if r := response.GetStats()[0]; r.GetObject() != "VirtualService shop/ratings" || r.GetRule() != "http[0]" || r.GetCluster() != "east" || r.GetCalls().GetNumber() != 4 {
 		t.Errorf("got %v", r)
 	}
-	if response, err := s.Stat(t.Context(), &admin.StatRequest{Kind: "gateway"}); err != nil || len(response.GetStats()) != 0 {
+	if response, err := s.Stat(t.Context(), &adminpb.StatRequest{Kind: "gateway"}); err != nil || len(response.GetStats()) != 0 {
 		t.Errorf("gateways: %v, %v; nothing is exported", response, err)
 	}
-	answer, err := s.Explain(t.Context(), &admin.ExplainRequest{From: "ratings-a.shop", Host: "ratings", Path: "/"})
+	answer, err := s.Explain(t.Context(), &adminpb.ExplainRequest{From: "ratings-a.shop", Host: "ratings", Path: "/"})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -3,13 +3,13 @@ package admin
 import (
 	"strings"
 
-	"isthmus.dev/isthmus/api/admin"
+	"isthmus.dev/isthmus/api/adminpb"
 	"isthmus.dev/isthmus/controlplane/explain"
 	"isthmus.dev/isthmus/mesh"
 )
 
 // noteUnloaded adds to an explanation that the client's sidecar does not have the listener yet, which 'proxy config' would show.
-func (s *meshServer) noteUnloaded(a *explain.Answer, out *admin.ExplainResponse) {
+func (s *meshServer) noteUnloaded(a *explain.Answer, out *adminpb.ExplainResponse) {
 	client := mesh.ProxyID{Kind: mesh.Sidecar, Namespace: a.From.Namespace, Instance: a.From.Name}
 	if s.config.Lacks == nil || a.Outside != "" || !s.config.Lacks(client, a.Host) {
 		return

@@ -7,27 +7,27 @@ import (
 	"slices"
 	"strings"
 
-	"isthmus.dev/isthmus/api/admin"
+	"isthmus.dev/isthmus/api/adminpb"
 	"isthmus.dev/isthmus/controlplane/world"
 	"isthmus.dev/isthmus/federation/gossip"
-	"isthmus.dev/isthmus/internal/health"
-	"isthmus.dev/isthmus/internal/several"
+	"isthmus.dev/isthmus/internal/hint"
 	"isthmus.dev/isthmus/mesh"
+	"isthmus.dev/isthmus/mesh/health"
 )
 
 // members returns what cluster list shows at a moment.
-func (c *Config) members(ctx context.Context, m *moment) (*admin.ListClustersResponse, error) {
+func (c *Config) members(ctx context.Context, m *moment) (*adminpb.ListClustersResponse, error) {
 	switch {
 	case m.then != nil:
-		return decoded(m.then.Clusters, &admin.ListClustersResponse{})
+		return decoded(m.then.Clusters, &adminpb.ListClustersResponse{})
 	case c.Federation == nil:
-		return &admin.ListClustersResponse{}, nil
+		return &adminpb.ListClustersResponse{}, nil
 	}
-	return c.Federation.ListClusters(ctx, &admin.ListClustersRequest{})
+	return c.Federation.ListClusters(ctx, &adminpb.ListClustersRequest{})
 }
 
 // lostMembers returns the members that cluster list does not show as ready, or whose catalogue is missing or lost.
-func (s *meshServer) lostMembers(ctx context.Context, m *moment) (lost []*admin.Cluster, _ error) {
+func (s *meshServer) lostMembers(ctx context.Context, m *moment) (lost []*adminpb.Cluster, _ error) {
 	trust := m.snapshot.Trust
 	if trust == nil {
 		return nil, nil
@@ -36,7 +36,7 @@ func (s *meshServer) lostMembers(ctx context.Context, m *moment) (lost []*admin.
 	if err != nil {
 		return nil, err
 	}
-	listed := map[mesh.ClusterName]*admin.Cluster{}
+	listed := map[mesh.ClusterName]*adminpb.Cluster{}
 	for _, c := range list.GetClusters() {
 		listed[mesh.ClusterName(c.GetName())] = c
 	}
@@ -44,7 +44,7 @@ func (s *meshServer) lostMembers(ctx context.Context, m *moment) (lost []*admin.
 		name := trust.Members[i].Name
 		state, catalogue := gossip.State(listed[name].GetState()), m.snapshot.Remote.At(name)
 		if name != trust.Self && (catalogue == nil || unreachable(state, catalogue) != "") {
-			lost = append(lost, cmp.Or(listed[name], &admin.Cluster{Name: string(name)}))
+			lost = append(lost, cmp.Or(listed[name], &adminpb.Cluster{Name: string(name)}))
 		}
 	}
 	return lost, nil
@@ -73,14 +73,14 @@ func (s *meshServer) checkPeers(ctx context.Context, m *moment) health.Check {
 	slices.Sort(lost)
 	message := "cannot reach " + strings.Join(lost, ", ") + "; their last known state is used"
 	if len(states) > 0 {
-		message += " (" + several.Of(states, 5) + ")"
+		message += " (" + hint.Several(states, 5) + ")"
 	}
 	return health.Check{ID: "peers", Status: health.Warn, Message: message,
 		Hint: "check that they are running and that their east-west gateways are reachable; 'isthmus cluster list' shows the addresses"}
 }
 
 // describeExporters adds each service's owner, and marks the exporters that are drained or unreachable.
-func describeExporters(all []*admin.Service, snapshot *world.Snapshot, members *admin.ListClustersResponse) {
+func describeExporters(all []*adminpb.Service, snapshot *world.Snapshot, members *adminpb.ListClustersResponse) {
 	states := map[string]gossip.State{}
 	for _, member := range members.GetClusters() {
 		states[member.GetName()] = gossip.State(member.GetState())
@@ -108,11 +108,11 @@ func describeExporters(all []*admin.Service, snapshot *world.Snapshot, members *
 }
 
 // warnOfLost names the unreachable members to which an explanation sends requests.
-func (s *meshServer) warnOfLost(ctx context.Context, m *moment, out *admin.ExplainResponse) {
+func (s *meshServer) warnOfLost(ctx context.Context, m *moment, out *adminpb.ExplainResponse) {
 	members, _ := s.lostMembers(ctx, m) // the explanation holds without them
 	var warnings []string
 	for _, c := range members {
-		if !slices.ContainsFunc(out.GetShares(), func(share *admin.ExplainShare) bool {
+		if !slices.ContainsFunc(out.GetShares(), func(share *adminpb.ExplainShare) bool {
 			return share.GetCluster() == c.GetName() && (share.GetPredicted() > 0 || share.GetChosen())
 		}) {
 			continue

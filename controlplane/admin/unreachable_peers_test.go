@@ -6,11 +6,11 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
-	"isthmus.dev/isthmus/api/admin"
-	"isthmus.dev/isthmus/controlplane/past"
+	"isthmus.dev/isthmus/api/adminpb"
+	"isthmus.dev/isthmus/controlplane/telemetry/history"
 	"isthmus.dev/isthmus/controlplane/world"
-	"isthmus.dev/isthmus/internal/health"
 	"isthmus.dev/isthmus/mesh"
+	"isthmus.dev/isthmus/mesh/health"
 )
 
 func TestCheckPeersAgreesWithClusterList(t *testing.T) {
@@ -18,11 +18,11 @@ func TestCheckPeersAgreesWithClusterList(t *testing.T) {
 	idle := mesh.SetRemote{Cluster: "west", Catalogue: &mesh.Catalogue{Cluster: "west"}}
 	snapshot := world.Folded{}.Apply(mesh.SetTrust{Trust: trust}, idle).Snapshot()
 	for state, want := range map[string]health.Status{"ready": health.OK, "suspect": health.Warn, "left": health.Warn, "dead": health.Warn} {
-		list, err := proto.Marshal(&admin.ListClustersResponse{Clusters: []*admin.Cluster{{Name: "west", State: state}}})
+		list, err := proto.Marshal(&adminpb.ListClustersResponse{Clusters: []*adminpb.Cluster{{Name: "west", State: state}}})
 		if err != nil {
 			t.Fatal(err)
 		}
-		got := (&meshServer{}).checkPeers(t.Context(), &moment{snapshot: snapshot, then: &past.Moment{Clusters: list}})
+		got := (&meshServer{}).checkPeers(t.Context(), &moment{snapshot: snapshot, then: &history.Moment{Clusters: list}})
 		if got.Status != want || want != health.OK && !strings.Contains(got.Message, "west: "+strings.Replace(state, "left", "dead", 1)) {
 			t.Errorf("west is %s: %+v, want %s", state, got, want)
 		}

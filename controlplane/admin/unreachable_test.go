@@ -4,7 +4,7 @@ import (
 	"testing"
 	"time"
 
-	"isthmus.dev/isthmus/api/admin"
+	"isthmus.dev/isthmus/api/adminpb"
 	"isthmus.dev/isthmus/config"
 	"isthmus.dev/isthmus/controlplane/world"
 	"isthmus.dev/isthmus/mesh"
@@ -33,7 +33,7 @@ func TestUnreachableExportersAreMarked(t *testing.T) {
 		s := world.Folded{}.Apply(mesh.SetTrust{Trust: member("shop").Trust}, catalogue(false),
 			mesh.SetObject{Name: settings, Value: &rule.Object{Name: settings, Mesh: &rule.Mesh{Unreachable: c.policy}}}).Apply(catalogue(c.stale)).Snapshot()
 		all := services(s, namesOf(s, nil), time.Time{})
-		describeExporters(all, s, &admin.ListClustersResponse{Clusters: []*admin.Cluster{{Name: "west", State: c.state}}})
+		describeExporters(all, s, &adminpb.ListClustersResponse{Clusters: []*adminpb.Cluster{{Name: "west", State: c.state}}})
 		if got := all[0].GetClusters()[0]; all[0].GetOwner() != "west" || got.GetUnreachable() != c.unreachable || got.GetRouting() != c.routing {
 			t.Errorf("%+v: got %v", c, all[0])
 		}
@@ -48,7 +48,7 @@ func TestCountsWithoutStreamAreOutdated(t *testing.T) {
 			Services: map[mesh.ServiceName]*mesh.ExportedService{name: {Name: name}},
 		}}).Snapshot()
 		all := services(s, namesOf(s, nil), time.Time{})
-		describeExporters(all, s, &admin.ListClustersResponse{})
+		describeExporters(all, s, &adminpb.ListClustersResponse{})
 		if got := all[0].GetClusters()[0]; got.GetOutdated() == streaming {
 			t.Errorf("streaming %t: got %v", streaming, got)
 		}

@@ -11,7 +11,6 @@ import (
 
 	"isthmus.dev/isthmus/api/rpc/adminrpc"
 	"isthmus.dev/isthmus/internal/hint"
-	"isthmus.dev/isthmus/internal/rpc/inspectadmin"
 )
 
 // patience is for how long a question waits for a control plane that has just started.
@@ -21,7 +20,7 @@ const patience = 5 * time.Second
 // far it is.
 func aboutState(method string) bool {
 	service, _, _ := strings.Cut(strings.TrimPrefix(method, "/"), "/")
-	if service == inspectadmin.Inspection_ServiceDesc.ServiceName {
+	if service == adminrpc.Inspection_ServiceDesc.ServiceName {
 		return true
 	}
 	return (service == adminrpc.Mesh_ServiceDesc.ServiceName || service == adminrpc.Config_ServiceDesc.ServiceName) && method != adminrpc.Mesh_Check_FullMethodName

@@ -8,7 +8,7 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
-	"isthmus.dev/isthmus/api/admin"
+	"isthmus.dev/isthmus/api/adminpb"
 	"isthmus.dev/isthmus/controlplane/world"
 	"isthmus.dev/isthmus/internal/hint"
 	"isthmus.dev/isthmus/mesh"
@@ -21,8 +21,10 @@ func TestWhole(t *testing.T) {
 	part := world.Folded{}.Apply(mesh.SetTrust{Trust: member("shop").Trust})
 	l.snapshot.Store(part.Snapshot())
 	for name, ask := range map[string]func(context.Context) (any, error){
-		"services": func(ctx context.Context) (any, error) { return l.mesh.ListServices(ctx, &admin.ListServicesRequest{}) },
-		"findings": func(ctx context.Context) (any, error) { return l.config.Analyze(ctx, &admin.AnalyzeRequest{}) },
+		"services": func(ctx context.Context) (any, error) {
+			return l.mesh.ListServices(ctx, &adminpb.ListServicesRequest{})
+		},
+		"findings": func(ctx context.Context) (any, error) { return l.config.Analyze(ctx, &adminpb.AnalyzeRequest{}) },
 	} {
 		ctx, cancel := context.WithTimeout(t.Context(), 200*time.Millisecond)
 		if answer, err := ask(ctx); err == nil {
@@ -30,7 +32,7 @@ func TestWhole(t *testing.T) {
 		}
 		cancel()
 	}
-	if check, err := l.mesh.Check(t.Context(), &admin.CheckRequest{}); err != nil || len(check.GetChecks()) == 0 {
+	if check, err := l.mesh.Check(t.Context(), &adminpb.CheckRequest{}); err != nil || len(check.GetChecks()) == 0 {
 		t.Errorf("check: %v, %v; it says how far the state is", check, err)
 	}
 	updates := []mesh.Update{mesh.SetObject{Name: mesh.ObjectName{Kind: "Service", Namespace: "shop", Name: "ratings"}, Value: &mesh.Service{Name: ratings}}}
@@ -38,7 +40,7 @@ func TestWhole(t *testing.T) {
 		updates = append(updates, mesh.Synced{Source: source})
 	}
 	time.AfterFunc(50*time.Millisecond, func() { l.snapshot.Store(part.Apply(updates...).Snapshot()) })
-	list, err := l.mesh.ListServices(t.Context(), &admin.ListServicesRequest{})
+	list, err := l.mesh.ListServices(t.Context(), &adminpb.ListServicesRequest{})
 	if err != nil || len(list.GetServices()) != 1 {
 		t.Errorf("once all is read: %v, %v; want ratings", list, err)
 	}

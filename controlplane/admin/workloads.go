@@ -13,7 +13,7 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
-	"isthmus.dev/isthmus/api/admin"
+	"isthmus.dev/isthmus/api/adminpb"
 	"isthmus.dev/isthmus/config"
 	"isthmus.dev/isthmus/controlplane/world"
 	"isthmus.dev/isthmus/internal/hint"
@@ -30,7 +30,7 @@ const labelApp = "app"
 // they are missing, in one transaction, and gives the token of its proxy. An
 // instance of that name that is known already is replaced: it may have died
 // without a word.
-func (s *meshServer) RegisterWorkload(ctx context.Context, request *admin.RegisterWorkloadRequest) (*admin.RegisterWorkloadResponse, error) {
+func (s *meshServer) RegisterWorkload(ctx context.Context, request *adminpb.RegisterWorkloadRequest) (*adminpb.RegisterWorkloadResponse, error) {
 	snapshot := s.config.Snapshot()
 	if snapshot.Trust == nil || s.config.Workloads == nil {
 		return nil, hint.Wrap(hint.Code(status.Error(codes.FailedPrecondition, "this cluster has not joined a federation, so it cannot issue certificates"), "alone"),
@@ -61,17 +61,17 @@ func (s *meshServer) RegisterWorkload(ctx context.Context, request *admin.Regist
 	if err != nil {
 		return nil, err
 	}
-	return &admin.RegisterWorkloadResponse{Token: token, WorkloadSocket: s.config.WorkloadSocket}, nil
+	return &adminpb.RegisterWorkloadResponse{Token: token, WorkloadSocket: s.config.WorkloadSocket}, nil
 }
 
 // proxyOf is the proxy that a request is about.
-func proxyOf(w *admin.RegisterWorkloadRequest) mesh.ProxyID {
+func proxyOf(w *adminpb.RegisterWorkloadRequest) mesh.ProxyID {
 	return mesh.ProxyID{Kind: mesh.ProxyKind(w.GetKind()), Namespace: w.GetNamespace(), Instance: w.GetName()}
 }
 
 // checkedWorkload fills in what a request may leave out, and refuses what cannot be.
-func checkedWorkload(request *admin.RegisterWorkloadRequest) (*admin.RegisterWorkloadRequest, error) {
-	w := &admin.RegisterWorkloadRequest{
+func checkedWorkload(request *adminpb.RegisterWorkloadRequest) (*adminpb.RegisterWorkloadRequest, error) {
+	w := &adminpb.RegisterWorkloadRequest{
 		Kind: request.GetKind(), Namespace: namespaceOf(request.GetNamespace()), Name: request.GetName(), ServiceAccount: request.GetServiceAccount(),
 		Address: request.GetAddress(), Zone: request.GetZone(), Labels: maps.Clone(request.GetLabels()), Service: request.GetService(),
 		Ports: request.GetPorts(), Export: request.GetExport(), TokenOnly: request.GetTokenOnly(),
@@ -116,7 +116,7 @@ func checkedWorkload(request *admin.RegisterWorkloadRequest) (*admin.RegisterWor
 }
 
 // register writes the workload and what is missing around it.
-func (s *meshServer) register(ctx context.Context, snapshot *world.Snapshot, w *admin.RegisterWorkloadRequest, entry mesh.ObjectName, owner *Owner) error {
+func (s *meshServer) register(ctx context.Context, snapshot *world.Snapshot, w *adminpb.RegisterWorkloadRequest, entry mesh.ObjectName, owner *Owner) error {
 	region := regionOf(snapshot.Trust, snapshot.Trust.Self)
 	if other := snapshot.Workloads.At(mesh.WorkloadName{Namespace: entry.Namespace, Name: entry.Name}); owner == nil && other != nil && other.Ready && other.Address.String() != w.GetAddress() {
 		return hint.Wrap(hint.Code(status.Errorf(codes.AlreadyExists, "workload %s/%s is already running at %s", entry.Namespace, entry.Name, other.Address), "already_exists"),
@@ -152,7 +152,7 @@ func (s *meshServer) register(ctx context.Context, snapshot *world.Snapshot, w *
 
 // missingOf gives what has to be written so that the workload's service, and its
 // export if asked for, exist. known is the service if it exists, and can be read.
-func (s *meshServer) missingOf(ctx context.Context, w *admin.RegisterWorkloadRequest, name mesh.ServiceName) (changes []config.Change, known *mesh.Service, err error) {
+func (s *meshServer) missingOf(ctx context.Context, w *adminpb.RegisterWorkloadRequest, name mesh.ServiceName) (changes []config.Change, known *mesh.Service, err error) {
 	if w.GetService() == "" {
 		return nil, nil, nil
 	}
@@ -190,7 +190,7 @@ func (s *meshServer) missingOf(ctx context.Context, w *admin.RegisterWorkloadReq
 }
 
 // fits refuses an instance that the service it names, which exists, would not have or could not use.
-func fits(service *mesh.Service, w *admin.RegisterWorkloadRequest) error {
+func fits(service *mesh.Service, w *adminpb.RegisterWorkloadRequest) error {
 	if service == nil {
 		return nil // its object says nothing that could be contradicted
 	}
@@ -223,7 +223,7 @@ func fits(service *mesh.Service, w *admin.RegisterWorkloadRequest) error {
 }
 
 // leadsTo tells whether a service's port leads to an instance's.
-func leadsTo(have mesh.Port, p *admin.WorkloadPort) bool {
+func leadsTo(have mesh.Port, p *adminpb.WorkloadPort) bool {
 	if have.TargetName != "" {
 		return have.TargetName == p.GetName()
 	}
@@ -247,7 +247,7 @@ func portsText(ports []mesh.Port) string {
 }
 
 // workloadObject is the instance's object. It names the ports that its service, if there is one, leads to by name.
-func workloadObject(w *admin.RegisterWorkloadRequest, region string, service *mesh.Service, owner *Owner) ([]byte, error) {
+func workloadObject(w *adminpb.RegisterWorkloadRequest, region string, service *mesh.Service, owner *Owner) ([]byte, error) {
 	spec := map[string]any{"serviceAccount": w.GetServiceAccount(), "labels": w.GetLabels()}
 	named := map[string]uint32{}
 	for _, p := range w.GetPorts() {
@@ -276,7 +276,7 @@ func workloadObject(w *admin.RegisterWorkloadRequest, region string, service *me
 	})
 }
 
-func serviceObject(w *admin.RegisterWorkloadRequest) ([]byte, error) {
+func serviceObject(w *adminpb.RegisterWorkloadRequest) ([]byte, error) {
 	var ports []map[string]any
 	for _, p := range w.GetPorts() {
 		port := map[string]any{"port": p.GetNumber(), "targetPort": p.GetNumber()}
@@ -299,10 +299,10 @@ func serviceObject(w *admin.RegisterWorkloadRequest) ([]byte, error) {
 }
 
 // DeregisterWorkload forgets an instance; one that is not known is forgotten already.
-func (s *meshServer) DeregisterWorkload(ctx context.Context, request *admin.DeregisterWorkloadRequest) (*admin.DeregisterWorkloadResponse, error) {
+func (s *meshServer) DeregisterWorkload(ctx context.Context, request *adminpb.DeregisterWorkloadRequest) (*adminpb.DeregisterWorkloadResponse, error) {
 	name := mesh.ObjectName{Kind: config.KindWorkloadEntry, Namespace: namespaceOf(request.GetNamespace()), Name: request.GetName()}
 	if err := s.config.Registry.Delete(ctx, name, config.AnyVersion); err != nil && !errors.Is(err, config.ErrNotFound) {
 		return nil, err
 	}
-	return &admin.DeregisterWorkloadResponse{}, nil
+	return &adminpb.DeregisterWorkloadResponse{}, nil
 }

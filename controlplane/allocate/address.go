@@ -10,9 +10,9 @@ import (
 	"slices"
 	"time"
 
-	"isthmus.dev/isthmus/internal/hostindex"
-	"isthmus.dev/isthmus/internal/quota"
 	"isthmus.dev/isthmus/mesh"
+	"isthmus.dev/isthmus/mesh/quota"
+	"isthmus.dev/isthmus/xds/hostload"
 )
 
 // Prefix is the range that addresses are taken from.
@@ -257,7 +257,7 @@ func (t *Table) free(h mesh.Host) (netip.Addr, bool) {
 	base := binary.BigEndian.Uint32(b[:])
 	for i := range uint32(size) {
 		binary.BigEndian.PutUint32(b[:], base+(start+i)%size)
-		if a := netip.AddrFrom4(b); Usable(a) && t.taken[a] == "" && !hostindex.Aliases.Contains(a) {
+		if a := netip.AddrFrom4(b); Usable(a) && t.taken[a] == "" && !hostload.AliasRange.Contains(a) {
 			return a, true
 		}
 	}

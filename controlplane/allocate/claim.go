@@ -6,7 +6,6 @@ import (
 	"math"
 	"slices"
 
-	"isthmus.dev/isthmus/controlplane/internal/podslot"
 	"isthmus.dev/isthmus/mesh"
 )
 
@@ -16,7 +15,7 @@ func ClaimedSlots(prev []mesh.SlotPods, pods []*mesh.Workload, subsets []mesh.Su
 	if limit <= 0 {
 		limit = SlotLimit
 	}
-	t := newTable(prev, pods, Keys(subsets...), limit, max(limit, podslot.Stride))
+	t := newTable(prev, pods, Keys(subsets...), limit, max(limit, SlotStride))
 	next, latest := t.assign(prev), uint32(0)
 	for _, c := range t.claims {
 		if c != nil {
@@ -47,7 +46,7 @@ func lastUse(c *mesh.SlotClaim) uint32 {
 // claimOf returns the claim of a slot with these pods. New pods inherit the indexes of those that have left, so that rollouts add none.
 func claimOf(old *mesh.SlotClaim, members []*pod, zonal bool) *mesh.SlotClaim {
 	first, slot := members[0].Workload, render(0, members, nil).Slot
-	c := &mesh.SlotClaim{Account: podslot.Account(first), Bare: first.Bare}
+	c := &mesh.SlotClaim{Account: SlotAccount(first), Bare: first.Bare}
 	for key, value := range slot.Labels {
 		put(&c.Labels, key, value)
 	}
@@ -66,7 +65,7 @@ func claimOf(old *mesh.SlotClaim, members []*pod, zonal bool) *mesh.SlotClaim {
 		}
 	}
 	for _, name := range slices.Sorted(maps.Keys(old.PodIndexes)) {
-		if c.PodIndexes[name] != 0 || !podslot.Fits(old, first) {
+		if c.PodIndexes[name] != 0 || !FitsSlot(old, first) {
 			continue
 		}
 		holder := name
@@ -81,7 +80,7 @@ func claimOf(old *mesh.SlotClaim, members []*pod, zonal bool) *mesh.SlotClaim {
 // storePodIndexes lists the published pod indexes in the claims. Others stay, those of recently used slots first, while all
 // together are within mesh.MaxSlotParts.
 func storePodIndexes(slots []mesh.SlotPods, ports int) {
-	published := podslot.Indexes(slots, ports)
+	published := PodIndexes(slots, ports)
 	spare := mesh.MaxSlotParts/max(ports, 1) - len(published)
 	recentFirst := func(a, b mesh.SlotPods) int { return cmp.Compare(lastUse(b.Claim), lastUse(a.Claim)) }
 	for _, s := range slices.SortedStableFunc(slices.Values(slots), recentFirst) {

@@ -5,7 +5,6 @@ import (
 	"maps"
 	"testing"
 
-	"isthmus.dev/isthmus/controlplane/internal/podslot"
 	"isthmus.dev/isthmus/mesh"
 )
 
@@ -18,10 +17,10 @@ func podsOfVersion(version, n int) (pods []*mesh.Workload) {
 
 func TestNewVersionGetsTheIndexVacatedLongestAgo(t *testing.T) {
 	var slots []mesh.SlotPods
-	for version := range 3 * podslot.Stride {
+	for version := range 3 * SlotStride {
 		pods := podsOfVersion(version, 1)
 		slots = ClaimedSlots(slots, pods, nil, 1, 0)
-		if got, want := Live(slots, pods, nil, nil)[0].Slot.Index, version%podslot.Stride; int(got) != want {
+		if got, want := Live(slots, pods, nil, nil)[0].Slot.Index, version%SlotStride; int(got) != want {
 			t.Fatalf("version %d has index %d, want %d", version, got, want)
 		}
 	}
@@ -36,7 +35,7 @@ func TestClaimsStayWithinTheirLimits(t *testing.T) {
 		for _, s := range slots {
 			indexes += len(s.Claim.PodIndexes)
 		}
-		if live := len(Live(slots, pods, nil, nil)); live != SlotLimit || len(slots) > podslot.Stride || indexes*ports > mesh.MaxSlotParts {
+		if live := len(Live(slots, pods, nil, nil)); live != SlotLimit || len(slots) > SlotStride || indexes*ports > mesh.MaxSlotParts {
 			t.Errorf("%d pods: %d slots with pods, %d in all, and %d pod indexes", n, live, len(slots), indexes)
 		}
 		if !SamePlaces(slots, ClaimedSlots(slots, pods, nil, ports, 0)) {
@@ -52,7 +51,7 @@ func TestPlacementWithoutClaimsKeepsItsIndexes(t *testing.T) {
 	if SamePlaces(old, next) {
 		t.Error("the claims would not be stored")
 	}
-	if !maps.Equal(podslot.Indexes(old, 1), podslot.Indexes(next, 1)) {
+	if !maps.Equal(PodIndexes(old, 1), PodIndexes(next, 1)) {
 		t.Error("pod indexes changed")
 	}
 	for i := range next {

@@ -1,6 +1,6 @@
 package allocate
 
-import "isthmus.dev/isthmus/internal/limits"
+import "isthmus.dev/isthmus/mesh/limits"
 
 // Limits returns the use of the range without its reserve, and of each exporter's share.
 func (t *Table) Limits() []limits.Reading {

@@ -7,7 +7,6 @@ import (
 	"slices"
 	"strings"
 
-	"isthmus.dev/isthmus/controlplane/internal/podslot"
 	"isthmus.dev/isthmus/mesh"
 	"isthmus.dev/isthmus/mesh/traffic"
 )
@@ -55,7 +54,7 @@ func Live(placed []mesh.SlotPods, instances []*mesh.Workload, keys []string, por
 		slot.Slot.Generation, slot.Claim = s.Slot.Generation, s.Claim
 		live = append(live, slot)
 	}
-	indexes := podslot.Indexes(live, len(ports))
+	indexes := PodIndexes(live, len(ports))
 	for i := range live {
 		for _, name := range live[i].Pods {
 			if index, shares := indexes[name]; shares {
@@ -294,7 +293,7 @@ func (t *table) spread() {
 
 // free is the index without a pod that suits p best, -1 if the limit is reached.
 func (t *table) free(p *pod) int {
-	empty := make([]uint32, 0, podslot.Stride)
+	empty := make([]uint32, 0, SlotStride)
 	for i, members := range t.slots {
 		if len(members) == 0 {
 			empty = append(empty, uint32(i))
@@ -303,7 +302,7 @@ func (t *table) free(p *pod) int {
 	if len(t.slots)-len(empty) >= t.limit {
 		return -1
 	}
-	if i := slices.IndexFunc(empty, func(index uint32) bool { return podslot.Fits(t.claims[index], p.Workload) }); i >= 0 {
+	if i := slices.IndexFunc(empty, func(index uint32) bool { return FitsSlot(t.claims[index], p.Workload) }); i >= 0 {
 		return int(empty[i])
 	}
 	return int(slices.MinFunc(empty, func(a, b uint32) int { return cmp.Compare(lastUse(t.claims[a]), lastUse(t.claims[b])) }))

@@ -6,7 +6,6 @@ import (
 	"slices"
 	"strings"
 
-	"isthmus.dev/isthmus/controlplane/internal/exportcheck"
 	"isthmus.dev/isthmus/controlplane/translate"
 	"isthmus.dev/isthmus/controlplane/translate/build"
 	"isthmus.dev/isthmus/controlplane/world"
@@ -75,7 +74,7 @@ func accepted(s *world.Snapshot, service mesh.ServiceName, p *rule.Producer) []r
 		return f.rules
 	}
 	f.against(h, p)
-	for _, found := range slices.Concat(replacedBackends(s, h), exportcheck.Disagreements(s, h)) {
+	for _, found := range slices.Concat(replacedBackends(s, h), ExportDisagreements(s, h)) {
 		if found.File == exportedBy(p.Cluster) {
 			f.note(found.Object, false, found.Message)
 		}

@@ -4,10 +4,10 @@ import (
 	"maps"
 	"slices"
 
-	"isthmus.dev/isthmus/internal/guard"
-	"isthmus.dev/isthmus/internal/several"
+	"isthmus.dev/isthmus/internal/hint"
 	"isthmus.dev/isthmus/mesh"
 	"isthmus.dev/isthmus/rule"
+	"isthmus.dev/isthmus/rule/guard"
 )
 
 // access finds what is wrong with what is said of calls to workloads.
@@ -179,7 +179,7 @@ func (a *analysis) moved(said *rule.Access, s *selection) {
 		}
 		f := string(a.snapshot.Trust.Federation)
 		a.add(mesh.LevelWarning, mesh.CodeOwnClusterOnly, said.Rules[i].Origin, "to allow clients in other clusters, add a principal: "+f+"/ns/<namespace>/sa/<account> for any cluster, or <cluster>."+f+"/… for one cluster",
-			"%s is exported, but the rule allows only clients in %s", several.Of(exported, mostListed), where)
+			"%s is exported, but the rule allows only clients in %s", hint.Several(exported, mostListed), where)
 	}
 }
 

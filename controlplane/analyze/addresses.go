@@ -6,9 +6,9 @@ import (
 	"net/netip"
 	"slices"
 
-	"isthmus.dev/isthmus/controlplane/internal/owners"
 	"isthmus.dev/isthmus/controlplane/translate"
-	"isthmus.dev/isthmus/internal/several"
+	"isthmus.dev/isthmus/controlplane/world/owners"
+	"isthmus.dev/isthmus/internal/hint"
 	"isthmus.dev/isthmus/mesh"
 	"isthmus.dev/isthmus/rule"
 )
@@ -83,6 +83,6 @@ func (a *analysis) foreignEndpoints(service *mesh.Service) {
 	if len(omitted) > 0 {
 		a.warn(mesh.CodeAddressOwned, rule.Origin{Path: "metadata.name"}, "export the servers from their own namespace",
 			"endpoints of Service %s have the addresses of other objects, so they are not exported: %s",
-			service.Name, several.Of(omitted, mostListed))
+			service.Name, hint.Several(omitted, mostListed))
 	}
 }

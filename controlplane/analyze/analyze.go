@@ -24,9 +24,8 @@ import (
 	"slices"
 
 	"isthmus.dev/isthmus/config"
-	"isthmus.dev/isthmus/controlplane/internal/exportcheck"
 	"isthmus.dev/isthmus/controlplane/world"
-	"isthmus.dev/isthmus/internal/several"
+	"isthmus.dev/isthmus/internal/hint"
 	"isthmus.dev/isthmus/mesh"
 	"isthmus.dev/isthmus/rule"
 )
@@ -112,7 +111,7 @@ func (a *analysis) rules(o *rule.Object) {
 		a.apiRoute(o.Route)
 	}
 	a.headlessRoutes(o)
-	a.skippedByImporters(exportcheck.Services(a.snapshot, o)...)
+	a.skippedByImporters(ExportedServices(a.snapshot, o)...)
 	if o.Gateway != nil {
 		a.apiGateway(o.Gateway)
 	}
@@ -124,7 +123,7 @@ func (a *analysis) rules(o *rule.Object) {
 		a.boundaryEntries(o.Policy.Boundary, o.Policy.Host)
 		if p := o.Policy; p.Boundary != nil && o.DefaultAudience && p.Audience != nil && p.Selector == nil {
 			a.warn(mesh.CodeOwnCallersOnly, at(p.Origin, "spec.exportTo"), `set exportTo: ["*"] to bind all clients, or list their namespaces`,
-				"defaultDestinationRuleExportTo limits the boundary to clients in %s", several.Of(p.Audience, mostListed))
+				"defaultDestinationRuleExportTo limits the boundary to clients in %s", hint.Several(p.Audience, mostListed))
 		}
 	}
 	if o.Mesh != nil {

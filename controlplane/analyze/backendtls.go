@@ -1,7 +1,7 @@
 package analyze
 
 import (
-	"isthmus.dev/isthmus/controlplane/internal/backendtls"
+	"isthmus.dev/isthmus/controlplane/world"
 	"isthmus.dev/isthmus/mesh"
 	"isthmus.dev/isthmus/rule"
 )
@@ -11,7 +11,7 @@ func (a *analysis) backendTLSPolicy(p *rule.BackendTLS) {
 	if p.TLS == nil || len(p.Targets) == 0 {
 		return // it has a finding
 	}
-	status := backendtls.StatusOf(a.snapshot, p)
+	status := world.BackendTLSStatusOf(a.snapshot, p)
 	if len(status.Gateways) == 0 {
 		if !a.coverage.partial { // it may be for another controller's Gateways
 			a.add(mesh.LevelInfo, mesh.CodeNoEffect, at(p.Origin, "spec.targetRefs"),
@@ -20,13 +20,13 @@ func (a *analysis) backendTLSPolicy(p *rule.BackendTLS) {
 		}
 		return
 	}
-	if r := status.Rejected; r.Reason == backendtls.Conflicted || r.Reason == backendtls.TargetNotFound && !a.coverage.partial {
+	if r := status.Rejected; r.Reason == world.TLSConflicted || r.Reason == world.TLSTargetNotFound && !a.coverage.partial {
 		a.warn(mesh.CodeNoEffect, r.Origin, "correct or remove the target", "the policy does not apply to this target: %s", r.Message)
 	}
 	// Files have no ConfigMaps or secrets, only a cluster does.
-	if u := status.Unresolved; u.Reason == backendtls.InvalidKind || u.Reason != "" && a.snapshot.Trust != nil {
+	if u := status.Unresolved; u.Reason == world.InvalidCAKind || u.Reason != "" && a.snapshot.Trust != nil {
 		effect := "backends with certificates from that CA are rejected"
-		if status.Rejected.Reason == backendtls.NoValidCA {
+		if status.Rejected.Reason == world.NoValidCA {
 			effect = "requests to the targets fail"
 		}
 		a.warn(mesh.CodeNothingToShow, u.Origin, "correct the reference, or create what it refers to", "%s: %s", u.Message, effect)

@@ -5,10 +5,9 @@ import (
 	"slices"
 	"strings"
 
-	"isthmus.dev/isthmus/internal/boundary"
-	"isthmus.dev/isthmus/internal/several"
-	"isthmus.dev/isthmus/internal/tunnels"
+	"isthmus.dev/isthmus/internal/hint"
 	"isthmus.dev/isthmus/mesh"
+	"isthmus.dev/isthmus/mesh/tunnels"
 	"isthmus.dev/isthmus/rule"
 )
 
@@ -16,12 +15,12 @@ const codeHubOutside = "ISM0339"
 
 // boundaryEntries reports the entries of a host's boundary that match no member, which are usually misspelt, and the hubs that it
 // lacks. b may be nil.
-func (a *analysis) boundaryEntries(b *boundary.Boundary, host mesh.Host) {
+func (a *analysis) boundaryEntries(b *mesh.Boundary, host mesh.Host) {
 	trust := a.snapshot.Trust
 	if b == nil || trust == nil {
 		return
 	}
-	setting, path := boundary.Annotation, "metadata.annotations"
+	setting, path := mesh.BoundaryAnnotation, "metadata.annotations"
 	if field, _, _ := strings.Cut(b.By, " "); field != setting {
 		setting, path = field, field
 	}
@@ -40,13 +39,13 @@ func (a *analysis) boundaryEntries(b *boundary.Boundary, host mesh.Host) {
 	imported, carried := a.snapshot.Imports.At(service), map[string][]string{}
 	for _, m := range trust.Members {
 		if len(m.Via) > 0 && (rule.IsWildcard(host) || imported != nil && imported.Exporter(m.Name) != nil) {
-			for _, hub := range tunnels.HubsOutside(trust, m.Name, boundary.List{b}) {
+			for _, hub := range tunnels.HubsOutside(trust, m.Name, mesh.Boundaries{b}) {
 				carried[hub] = append(carried[hub], string(m.Name))
 			}
 		}
 	}
 	for _, hub := range slices.Sorted(maps.Keys(carried)) {
 		a.warn(codeHubOutside, rule.Origin{Path: path}, "run 'isthmus cluster set-gateway --via HUB' there, with hubs inside the boundary",
-			"encrypted traffic to %s passes through hub %s, which is outside the boundary", several.Of(carried[hub], mostListed), hub)
+			"encrypted traffic to %s passes through hub %s, which is outside the boundary", hint.Several(carried[hub], mostListed), hub)
 	}
 }

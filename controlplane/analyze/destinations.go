@@ -7,7 +7,7 @@ import (
 
 	"isthmus.dev/isthmus/config"
 	"isthmus.dev/isthmus/controlplane/translate"
-	"isthmus.dev/isthmus/internal/several"
+	"isthmus.dev/isthmus/internal/hint"
 	"isthmus.dev/isthmus/mesh"
 	"isthmus.dev/isthmus/rule"
 )
@@ -230,7 +230,7 @@ func portFix(to *rule.Target, h *translate.Host) string {
 func subsetFix(host mesh.Host, rules rule.Effective) string {
 	fix := "define it in a DestinationRule for " + string(host)
 	if names := rules.Subsets()[1:]; len(names) > 0 {
-		fix += "; defined subsets: " + several.Of(names, mostListed)
+		fix += "; defined subsets: " + hint.Several(names, mostListed)
 	}
 	return fix
 }

@@ -7,9 +7,9 @@ import (
 
 	"isthmus.dev/isthmus/config"
 	"isthmus.dev/isthmus/controlplane/analyze"
-	"isthmus.dev/isthmus/internal/guard"
-	"isthmus.dev/isthmus/internal/ipstack"
 	"isthmus.dev/isthmus/mesh"
+	"isthmus.dev/isthmus/mesh/ipstack"
+	"isthmus.dev/isthmus/rule/guard"
 )
 
 func TestRangesOfOneFamilyAreReportedForDualStackPods(t *testing.T) {

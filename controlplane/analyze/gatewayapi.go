@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"slices"
 
-	"isthmus.dev/isthmus/controlplane/internal/attach"
+	"isthmus.dev/isthmus/controlplane/world/attach"
 	"isthmus.dev/isthmus/mesh"
 	"isthmus.dev/isthmus/rule"
 )

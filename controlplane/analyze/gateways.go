@@ -7,9 +7,9 @@ import (
 	"slices"
 	"strings"
 
-	"isthmus.dev/isthmus/controlplane/internal/owners"
 	"isthmus.dev/isthmus/controlplane/translate"
 	"isthmus.dev/isthmus/controlplane/translate/build"
+	"isthmus.dev/isthmus/controlplane/world/owners"
 	"isthmus.dev/isthmus/mesh"
 	"isthmus.dev/isthmus/rule"
 )

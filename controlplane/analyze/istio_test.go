@@ -6,8 +6,8 @@ import (
 	"strings"
 	"testing"
 
-	"isthmus.dev/isthmus/internal/golden"
 	"isthmus.dev/isthmus/mesh"
+	"isthmus.dev/isthmus/test/kit/golden"
 )
 
 const istioIntro = `<!-- Generated: go test ./controlplane/analyze -run TestIstioCodes -update -->

@@ -1,7 +1,7 @@
 package analyze
 
 import (
-	"isthmus.dev/isthmus/internal/several"
+	"isthmus.dev/isthmus/internal/hint"
 	"isthmus.dev/isthmus/mesh"
 	"isthmus.dev/isthmus/rule"
 )
@@ -35,7 +35,7 @@ func (a *analysis) exportedEntries(service *mesh.Service) {
 	}
 	if len(names) > 0 {
 		a.warn(mesh.CodeExportNoSidecar, rule.Origin{Path: "metadata.name"}, fix,
-			"Service %s selects WorkloadEntries without a sidecar, and no edge proxy is ready, so other clusters send them no traffic: %s", service.Name, several.Of(names, mostListed))
+			"Service %s selects WorkloadEntries without a sidecar, and no edge proxy is ready, so other clusters send them no traffic: %s", service.Name, hint.Several(names, mostListed))
 	}
 }
 

@@ -8,14 +8,13 @@ import (
 	"strconv"
 	"strings"
 
-	"isthmus.dev/isthmus/controlplane/internal/topology"
 	"isthmus.dev/isthmus/controlplane/translate"
 	"isthmus.dev/isthmus/controlplane/translate/build"
-	"isthmus.dev/isthmus/internal/envoyfilter"
-	"isthmus.dev/isthmus/internal/guard"
-	"isthmus.dev/isthmus/internal/several"
+	"isthmus.dev/isthmus/internal/hint"
 	"isthmus.dev/isthmus/mesh"
 	"isthmus.dev/isthmus/rule"
+	"isthmus.dev/isthmus/rule/envoyfilter"
+	"isthmus.dev/isthmus/rule/guard"
 )
 
 // assembled is what a running gateway serves.
@@ -85,7 +84,7 @@ func (z *Analyzer) assembleFor(w *mesh.Workload) *assembled {
 	}
 	labels := w.Labels
 	if s.Identity != nil {
-		labels = topology.Of(s.Identity, w)
+		labels = mesh.TopologyOf(s.Identity, w)
 	}
 	// Lua that is not enabled counts too: it has its own finding.
 	g := rule.GuardFor(z.labelSets(w), rule.LevelsOf(w.Name.Namespace, s.Mesh, s.Access.At), s.Mesh)
@@ -173,7 +172,7 @@ func (a *analysis) missedLists(said *rule.Access, s *selection) {
 			a.missedPorts(at(said.Origin, list.Path), all, false, ports...)
 		} else if !slices.ContainsFunc(all.gateways, func(g *assembled) bool { return slices.ContainsFunc(list.Values, g.hasHost) }) {
 			a.warn(guard.CodeMisses, at(said.Origin, list.Path), "name a host of the gateway's routes",
-				"no selected gateway has routes for %s, so the field denies nothing", several.Of(list.Values, mostListed))
+				"no selected gateway has routes for %s, so the field denies nothing", hint.Several(list.Values, mostListed))
 		}
 	}
 }

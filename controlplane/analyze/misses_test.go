@@ -7,8 +7,8 @@ import (
 	"testing"
 
 	"isthmus.dev/isthmus/controlplane/analyze"
-	"isthmus.dev/isthmus/internal/guard"
 	"isthmus.dev/isthmus/mesh"
+	"isthmus.dev/isthmus/rule/guard"
 )
 
 func levelOf(findings []mesh.Finding, code string) mesh.Level {

@@ -8,7 +8,7 @@ import (
 
 	"isthmus.dev/isthmus/controlplane/translate"
 	"isthmus.dev/isthmus/controlplane/translate/build"
-	"isthmus.dev/isthmus/internal/nearest"
+	"isthmus.dev/isthmus/internal/hint"
 	"isthmus.dev/isthmus/mesh"
 	"isthmus.dev/isthmus/rule"
 )
@@ -218,7 +218,7 @@ func (a *analysis) unknownRegions(settings ...rule.Settings) {
 				continue
 			}
 			fix := "known regions: " + strings.Join(known, ", ")
-			if like := nearest.Of(region, known, 1); len(like) > 0 {
+			if like := hint.Nearest(region, known, 1); len(like) > 0 {
 				fix = "did you mean " + like[0] + "? " + fix
 			}
 			a.warn(mesh.CodeNoRegion, s.Locality.Origin, fix, "no cluster of the federation is in region %q", region)

@@ -9,9 +9,9 @@ import (
 	rbacv3 "github.com/envoyproxy/go-control-plane/envoy/config/rbac/v3"
 	"google.golang.org/protobuf/proto"
 
-	"isthmus.dev/isthmus/internal/envoyfilter"
 	"isthmus.dev/isthmus/mesh"
 	"isthmus.dev/isthmus/rule"
+	"isthmus.dev/isthmus/rule/envoyfilter"
 )
 
 // portSummary has the ports of some workloads on which not all traffic is HTTP.

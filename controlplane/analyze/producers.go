@@ -3,7 +3,6 @@ package analyze
 import (
 	"fmt"
 
-	"isthmus.dev/isthmus/controlplane/internal/exportcheck"
 	"isthmus.dev/isthmus/controlplane/translate"
 	"isthmus.dev/isthmus/controlplane/translate/build"
 	"isthmus.dev/isthmus/controlplane/world"
@@ -33,7 +32,7 @@ func Producers(s *world.Snapshot) []mesh.Finding {
 		out = append(out, unusedExporters(s, h)...)
 		out = append(out, differing(h)...)
 		out = append(out, replacedBackends(s, h)...)
-		out = append(out, exportcheck.Disagreements(s, h)...)
+		out = append(out, ExportDisagreements(s, h)...)
 	}
 	for name := range s.Rejected.Keys() {
 		out = append(out, rejected(s, name, true)...)
@@ -44,7 +43,7 @@ func Producers(s *world.Snapshot) []mesh.Finding {
 // skippedByImporters reports what other clusters omit from the routes of some services, as far as it concerns the object.
 func (a *analysis) skippedByImporters(services ...mesh.ServiceName) {
 	for _, name := range services {
-		for _, f := range a.exports.get(name, func() []mesh.Finding { return exportcheck.Skipped(a.snapshot, name) }) {
+		for _, f := range a.exports.get(name, func() []mesh.Finding { return SkippedExports(a.snapshot, name) }) {
 			if f.Object == a.object.String() && f.Code == mesh.CodeProducer { // the ServiceExport reports unexported backends
 				a.out = append(a.out, f)
 			}

@@ -9,8 +9,8 @@ import (
 	"strings"
 	"testing"
 
-	"isthmus.dev/isthmus/internal/golden"
 	"isthmus.dev/isthmus/mesh"
+	"isthmus.dev/isthmus/test/kit/golden"
 )
 
 const findingsIntro = `<!-- Generated from mesh/code.go by "go test ./controlplane/analyze -run TestCodes -update". Do not edit. -->
@@ -51,7 +51,7 @@ func TestCodes(t *testing.T) {
 	intro := regexp.MustCompile(`'(isthmus \w+)'`).ReplaceAllString(findingsIntro, "`$1`")
 	golden.Compare(t, "../../docs/reference/findings.md", []byte(intro+sections.String()))
 	code := regexp.MustCompile(`"ISM\d{4}"`)
-	for _, pattern := range []string{"../*/*.go", "../../config/*.go", "../../mesh/*.go", "../../federation/*/*.go", "../../internal/*/*.go"} {
+	for _, pattern := range []string{"../../*/*.go", "../../*/*/*.go", "../../*/*/*/*.go"} {
 		files, err := filepath.Glob(pattern)
 		if err != nil || len(files) == 0 {
 			t.Fatalf("%s: %v", pattern, err)

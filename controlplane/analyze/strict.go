@@ -5,14 +5,13 @@ import (
 	"net/netip"
 	"slices"
 
-	"isthmus.dev/isthmus/controlplane/internal/istiopeers"
-	"isthmus.dev/isthmus/controlplane/internal/tlsgap"
 	"isthmus.dev/isthmus/controlplane/translate"
 	"isthmus.dev/isthmus/controlplane/world"
-	"isthmus.dev/isthmus/internal/guard"
-	"isthmus.dev/isthmus/internal/several"
+	"isthmus.dev/isthmus/internal/hint"
 	"isthmus.dev/isthmus/mesh"
 	"isthmus.dev/isthmus/rule"
+	"isthmus.dev/isthmus/rule/admission"
+	"isthmus.dev/isthmus/rule/guard"
 )
 
 // lax reports what strictGuards would change, if it is off.
@@ -36,7 +35,7 @@ func (a *analysis) injectedLabels(at rule.Origin, namespace string, selector map
 		}
 	}
 	if slices.Sort(names); len(names) > 0 {
-		a.lax(at, "the labels of Istio's injector do not select %s", several.Of(names, mostListed))
+		a.lax(at, "the labels of Istio's injector do not select %s", hint.Several(names, mostListed))
 	}
 }
 
@@ -99,7 +98,7 @@ func (a *analysis) unmetTLS(p *rule.Policy, hosts []*translate.Host) {
 		}
 	}
 	for key, servers := range found {
-		names := several.Of(slices.Sorted(maps.Keys(servers)), mostListed)
+		names := hint.Several(slices.Sorted(maps.Keys(servers)), mostListed)
 		a.warn(key.code, key.at, key.fix, "%s; with strictGuards, %s cannot reach %s", key.cause, key.clients, names)
 		a.lax(key.at, "clients send plaintext to %s", names)
 	}
@@ -118,7 +117,7 @@ type unmet struct {
 	code, cause, clients, fix string
 }
 
-func (a *analysis) unmetAt(p *rule.Policy, h *translate.Host, g tlsgap.Gap) unmet {
+func (a *analysis) unmetAt(p *rule.Policy, h *translate.Host, g translate.TLSGap) unmet {
 	u := unmet{at: g.Demand.Origin, code: mesh.CodeOtherTLS, cause: "ISTIO_MUTUAL needs a sidecar at the server", clients: "clients",
 		fix: "give the servers a sidecar, or remove tls, so that clients use mTLS wherever they can"}
 	switch {
@@ -141,7 +140,7 @@ func (z *Analyzer) withoutSidecars(wildcard mesh.Host) []mesh.Host {
 		return nil
 	}
 	behindEdge := func(e translate.Exporter) bool {
-		return e.Remote != nil && slices.ContainsFunc(e.Remote.Slots, istiopeers.Plaintext)
+		return e.Remote != nil && slices.ContainsFunc(e.Remote.Slots, admission.IstioPlaintext)
 	}
 	return z.unmeshed.get(wildcard, func() []mesh.Host {
 		return slices.DeleteFunc(slices.Clone(z.covered(wildcard)), func(name mesh.Host) bool {

@@ -6,7 +6,7 @@ import (
 	"unicode"
 
 	"isthmus.dev/isthmus/config"
-	"isthmus.dev/isthmus/internal/nearest"
+	"isthmus.dev/isthmus/internal/hint"
 	"isthmus.dev/isthmus/mesh"
 )
 
@@ -78,7 +78,7 @@ func (l *nameList) candidates(word string) []string {
 
 // nearest returns the name that a word most likely means, or "".
 func (l *nameList) nearest(word string) string {
-	if like := nearest.Of(word, l.candidates(word), 1); len(like) > 0 {
+	if like := hint.Nearest(word, l.candidates(word), 1); len(like) > 0 {
 		return like[0]
 	}
 	return ""
@@ -92,7 +92,7 @@ func (l *nameList) misspelt(word string) bool {
 	}
 	sorted := func(s string) []byte { return slices.Sorted(slices.Values([]byte(s))) }
 	return slices.ContainsFunc(l.candidates(word), func(name string) bool {
-		d := nearest.Distance(word, name)
+		d := hint.Distance(word, name)
 		return letters(word) != letters(name) && (d == 1 || d == 2 && slices.Equal(sorted(word), sorted(name)))
 	})
 }

@@ -4,9 +4,9 @@ import (
 	"encoding/json"
 
 	"isthmus.dev/isthmus/config"
-	"isthmus.dev/isthmus/internal/guard"
 	"isthmus.dev/isthmus/mesh"
 	"isthmus.dev/isthmus/rule"
+	"isthmus.dev/isthmus/rule/guard"
 )
 
 // selectorsOf returns a policy's selector, or one selector for each Gateway that it targets.

@@ -4,10 +4,10 @@ import (
 	"math"
 	"slices"
 
-	"isthmus.dev/isthmus/controlplane/internal/istiopeers"
-	"isthmus.dev/isthmus/internal/guard"
 	"isthmus.dev/isthmus/mesh"
 	"isthmus.dev/isthmus/rule"
+	"isthmus.dev/isthmus/rule/admission"
+	"isthmus.dev/isthmus/rule/guard"
 )
 
 // workloadIndex finds the workloads that a selector matches.
@@ -133,7 +133,7 @@ func (z *Analyzer) selected(namespace string, selector map[string]string) *selec
 			case len(selector) > 0 && !mesh.SelectedAny(selector, z.labelSets(w)):
 			case w.IstioGateway:
 				s.workloads, s.istioGateway = append(s.workloads, w), true
-			case w.Bare && (z.snapshot.Mesh == nil || z.snapshot.Mesh.Istio == nil || !istiopeers.Is(w)): // Istio enforces policies too
+			case w.Bare && (z.snapshot.Mesh == nil || z.snapshot.Mesh.Istio == nil || !admission.IsIstio(w)): // Istio enforces policies too
 				s.bare++
 			default:
 				s.workloads = append(s.workloads, w)

@@ -3,11 +3,11 @@ package explain
 import (
 	"fmt"
 
-	"isthmus.dev/isthmus/controlplane/internal/eligibility"
 	"isthmus.dev/isthmus/controlplane/translate"
 	"isthmus.dev/isthmus/controlplane/translate/build"
 	"isthmus.dev/isthmus/mesh"
 	"isthmus.dev/isthmus/rule"
+	"isthmus.dev/isthmus/rule/eligibility"
 )
 
 // backend is the lookup for the targets of the caller's routes.

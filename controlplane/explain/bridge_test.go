@@ -7,8 +7,8 @@ import (
 	"testing"
 
 	"isthmus.dev/isthmus/controlplane/explain"
-	"isthmus.dev/isthmus/internal/istiotrust"
 	"isthmus.dev/isthmus/mesh"
+	"isthmus.dev/isthmus/rule/istiotrust"
 )
 
 func TestBridgeIsRankedAndBounded(t *testing.T) {

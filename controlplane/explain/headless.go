@@ -9,11 +9,10 @@ import (
 
 	clusterv3 "github.com/envoyproxy/go-control-plane/envoy/config/cluster/v3"
 
-	"isthmus.dev/isthmus/api/workload"
+	"isthmus.dev/isthmus/api/workloadpb"
 	"isthmus.dev/isthmus/controlplane/translate"
 	"isthmus.dev/isthmus/controlplane/translate/build"
 	"isthmus.dev/isthmus/internal/hint"
-	"isthmus.dev/isthmus/internal/several"
 	"isthmus.dev/isthmus/mesh"
 	"isthmus.dev/isthmus/xds"
 )
@@ -58,7 +57,7 @@ func (q *question) headlessPods() ([]headlessPod, error) {
 			}
 		}
 		if _, _, err := q.resolve(); err != nil {
-			return nil, hint.Wrap(err, "the Service's reachable pods are "+several.Of(known, 5))
+			return nil, hint.Wrap(err, "the Service's reachable pods are "+hint.Several(known, 5))
 		}
 	}
 	return nil, nil
@@ -74,7 +73,7 @@ func (q *question) podsOf(host mesh.Host) (out []headlessPod, err error) {
 		return nil, nil
 	}
 	q.load(string(host))
-	table, visible, err := resource[*workload.NameTable](q.state, xds.NameTableType, string(host))
+	table, visible, err := resource[*workloadpb.NameTable](q.state, xds.NameTableType, string(host))
 	h := build.Host(q.Snapshot, host)
 	if err != nil || !visible || h == nil {
 		return nil, err

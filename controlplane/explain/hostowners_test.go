@@ -6,7 +6,7 @@ import (
 	"testing"
 
 	"isthmus.dev/isthmus/controlplane/analyze"
-	"isthmus.dev/isthmus/controlplane/internal/hostcheck"
+	controlplanechecks "isthmus.dev/isthmus/controlplane/checks"
 	"isthmus.dev/isthmus/mesh"
 )
 
@@ -83,7 +83,7 @@ func TestThirdNamespaceCannotTakeAService(t *testing.T) {
 			if got != refused {
 				t.Errorf("%s, with the rows %q: reported %t, want %t", route, rows, got, refused)
 			}
-			if checks := hostcheck.Checks(m.Snapshot); checks != nil {
+			if checks := controlplanechecks.Hosts(m.Snapshot); checks != nil {
 				t.Errorf("%s, with the rows %q: got %v", route, rows, checks)
 			}
 			if got := outcome(t, m, bankRatings); refused && got != toRatings {
@@ -130,12 +130,12 @@ func TestHostOwnersStopOlderAndNarrowerClaims(t *testing.T) {
 		t.Run(reason, func(t *testing.T) {
 			all := slices.Concat(sink, c.aaa, c.shop)
 			open := tenants(t, all...)
-			checks := hostcheck.Checks(open.Snapshot)
+			checks := controlplanechecks.Hosts(open.Snapshot)
 			if got := outcome(t, open, c.request); got == c.want || len(checks) != 1 {
 				t.Fatalf("without a row: got %q and %v, want a takeover and a warning", got, checks)
 			}
 			_, printed, _ := strings.Cut(checks[0].Hint, "MeshSettings: ")
-			if left := hostcheck.Checks(tenants(t, append(all, meshSettings("{"+printed+"}"))...).Snapshot); left != nil {
+			if left := controlplanechecks.Hosts(tenants(t, append(all, meshSettings("{"+printed+"}"))...).Snapshot); left != nil {
 				t.Errorf("with %s: still %v", printed, left)
 			}
 			for _, rows := range []string{"example.com: [shop], svc.clusterset.local: []", "'*.example.com': [shop], '*': []"} {
@@ -177,7 +177,7 @@ func TestUncontestedHostsGetNoWarning(t *testing.T) {
 		entryIn("shop", "pay"), serviceEntry("aaa/e", "pay.example.com", 80, "192.0.2.2", "exportTo: [.]"),
 		routeIn("shop", "ratings", routeToShop), routeIn("istio-system", "pay.example.com", routeToShop),
 	})...)
-	if got := hostcheck.Checks(m.Snapshot); got != nil {
+	if got := controlplanechecks.Hosts(m.Snapshot); got != nil {
 		t.Errorf("got %v", got)
 	}
 }

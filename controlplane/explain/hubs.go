@@ -4,8 +4,8 @@ import (
 	"fmt"
 	"slices"
 
-	"isthmus.dev/isthmus/internal/tunnels"
 	"isthmus.dev/isthmus/mesh"
+	"isthmus.dev/isthmus/mesh/tunnels"
 )
 
 // withoutLinks returns the federation with only the gateway addresses that this cluster's traffic can use while some links are down.

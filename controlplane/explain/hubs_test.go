@@ -8,8 +8,8 @@ import (
 
 	"isthmus.dev/isthmus/controlplane/explain"
 	"isthmus.dev/isthmus/controlplane/world"
-	"isthmus.dev/isthmus/internal/tunnels"
 	"isthmus.dev/isthmus/mesh"
+	"isthmus.dev/isthmus/mesh/tunnels"
 )
 
 // northBehind returns east while only north exports pay, through some hubs.

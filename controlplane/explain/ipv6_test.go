@@ -6,8 +6,8 @@ import (
 	"testing"
 
 	"isthmus.dev/isthmus/controlplane/explain"
-	"isthmus.dev/isthmus/internal/ipstack"
 	"isthmus.dev/isthmus/mesh"
+	"isthmus.dev/isthmus/mesh/ipstack"
 	"isthmus.dev/isthmus/rule"
 )
 

@@ -12,7 +12,7 @@ import (
 	typev3 "github.com/envoyproxy/go-control-plane/envoy/type/v3"
 
 	"isthmus.dev/isthmus/controlplane/translate"
-	"isthmus.dev/isthmus/internal/redact"
+	"isthmus.dev/isthmus/mesh/redact"
 )
 
 // request is a call as HTTP sees it.

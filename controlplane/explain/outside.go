@@ -12,7 +12,6 @@ import (
 	routev3 "github.com/envoyproxy/go-control-plane/envoy/config/route/v3"
 	hcmv3 "github.com/envoyproxy/go-control-plane/envoy/extensions/filters/network/http_connection_manager/v3"
 
-	"isthmus.dev/isthmus/controlplane/internal/topology"
 	"isthmus.dev/isthmus/controlplane/translate"
 	"isthmus.dev/isthmus/controlplane/translate/build"
 	"isthmus.dev/isthmus/internal/hint"
@@ -273,7 +272,7 @@ func (q *question) site(m *hcmv3.HttpConnectionManager) (*routev3.VirtualHost, e
 		for i := range way.Sites {
 			if s := &way.Sites[i]; way.Name == config.GetName() && translate.RouteName(s.Host, way.Port) == host.GetName() {
 				way.Namespace = q.door.workload.Name.Namespace
-				q.door.routes = translate.LinkSite(way, s, topology.Of(q.Snapshot.Identity, q.door.workload), q.governed)
+				q.door.routes = translate.LinkSite(way, s, mesh.TopologyOf(q.Snapshot.Identity, q.door.workload), q.governed)
 				q.door.variants = way.Destinations(s, q.governed)
 			}
 		}
@@ -290,7 +289,7 @@ func (d *door) passedBy(trust *mesh.Trust, host mesh.Host) Origin {
 			continue
 		}
 		way.Namespace = d.workload.Name.Namespace
-		if r := way.ConnectionRule(topology.Of(trust, d.workload), host); r != nil {
+		if r := way.ConnectionRule(mesh.TopologyOf(trust, d.workload), host); r != nil {
 			return originOf(r.Origin)
 		}
 	}

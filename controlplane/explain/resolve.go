@@ -7,11 +7,10 @@ import (
 	"slices"
 	"strings"
 
-	"isthmus.dev/isthmus/api/workload"
+	"isthmus.dev/isthmus/api/workloadpb"
 	"isthmus.dev/isthmus/internal/hint"
-	"isthmus.dev/isthmus/internal/ipstack"
-	"isthmus.dev/isthmus/internal/nearest"
 	"isthmus.dev/isthmus/mesh"
+	"isthmus.dev/isthmus/mesh/ipstack"
 	"isthmus.dev/isthmus/xds"
 )
 
@@ -199,7 +198,7 @@ func patterns(name string) []string {
 
 // named decodes a resource of the name table: one host and its address.
 func named(r xds.Resource) (mesh.Host, netip.Addr, error) {
-	table, err := decode[*workload.NameTable](r.Body)
+	table, err := decode[*workloadpb.NameTable](r.Body)
 	if err != nil {
 		return "", netip.Addr{}, err
 	}
@@ -246,7 +245,7 @@ func similar(name string, known []string, otherwise string) string {
 	}
 	slices.Sort(known)
 	for _, k := range known {
-		if d := nearest.Distance(name, k); d < distance {
+		if d := hint.Distance(name, k); d < distance {
 			best, distance = k, d
 		}
 	}

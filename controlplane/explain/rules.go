@@ -4,10 +4,9 @@ import (
 	"slices"
 	"strings"
 
-	"isthmus.dev/isthmus/controlplane/internal/backendtls"
-	"isthmus.dev/isthmus/controlplane/internal/topology"
 	"isthmus.dev/isthmus/controlplane/translate"
 	"isthmus.dev/isthmus/controlplane/translate/build"
+	"isthmus.dev/isthmus/controlplane/world"
 	"isthmus.dev/isthmus/mesh"
 	"isthmus.dev/isthmus/rule"
 )
@@ -54,8 +53,8 @@ func (q *question) withRules(h *translate.Host) (*translate.Host, rule.Effective
 	if h == nil {
 		return nil, rule.Effective{}
 	}
-	originated, _ := backendtls.For(q.Snapshot, q.caller)
-	return h.ForClient(q.caller), h.ForWorkload(q.view(), topology.Of(q.Snapshot.Identity, q.Snapshot.Injected(q.caller))).WithTLS(originated[h.Name])
+	originated, _ := world.BackendTLSFor(q.Snapshot, q.caller)
+	return h.ForClient(q.caller), h.ForWorkload(q.view(), mesh.TopologyOf(q.Snapshot.Identity, q.Snapshot.Injected(q.caller))).WithTLS(originated[h.Name])
 }
 
 // view is the caller's, see rule.Scopes.

@@ -6,8 +6,8 @@ import (
 	"strings"
 
 	"isthmus.dev/isthmus/controlplane/translate"
-	"isthmus.dev/isthmus/internal/xdsname"
 	"isthmus.dev/isthmus/mesh"
+	"isthmus.dev/isthmus/xds/xdsname"
 )
 
 // movedBy explains why a target's endpoints are not simply in the order of their distance.

@@ -10,8 +10,8 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	"k8s.io/apimachinery/pkg/util/intstr"
 
-	"isthmus.dev/isthmus/internal/settings"
 	"isthmus.dev/isthmus/mesh"
+	"isthmus.dev/isthmus/mesh/settings"
 )
 
 // setting reads one of the pod's annotations in the table of settings. An empty one counts as not set.

@@ -6,9 +6,9 @@ import (
 
 	corev1 "k8s.io/api/core/v1"
 
-	"isthmus.dev/isthmus/internal/ipstack"
-	"isthmus.dev/isthmus/internal/proxytags"
+	"isthmus.dev/isthmus/deploy/installation"
 	"isthmus.dev/isthmus/mesh"
+	"isthmus.dev/isthmus/mesh/ipstack"
 )
 
 // Config is what all sidecars of a cluster have in common. Lists are comma-separated strings, as in Istio's annotations,
@@ -28,7 +28,7 @@ type Config struct {
 
 	// Tags replace the tag of Image in some namespaces. A pinned proxy exits at a flag that its release lacks, so pass new
 	// settings to the injected containers as environment variables.
-	Tags *proxytags.Pins `json:"tags,omitempty"`
+	Tags *installation.ProxyPins `json:"tags,omitempty"`
 	// CNI reports that the CNI plugin installs the redirect, so the init container needs no privileges.
 	CNI bool `json:"cni,omitempty"`
 	// ImagePullSecrets are the Secrets, in the pod's namespace, with which Image is pulled.

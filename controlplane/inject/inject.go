@@ -13,8 +13,8 @@ import (
 	corev1 "k8s.io/api/core/v1"
 
 	"isthmus.dev/isthmus/internal/hint"
-	"isthmus.dev/isthmus/internal/settings"
 	"isthmus.dev/isthmus/mesh"
+	"isthmus.dev/isthmus/mesh/settings"
 )
 
 // User is the one that the sidecar runs as, and no other container of the pod: its connections are known by it.

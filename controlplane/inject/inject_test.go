@@ -9,7 +9,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	"sigs.k8s.io/yaml"
 
-	"isthmus.dev/isthmus/internal/golden"
+	"isthmus.dev/isthmus/test/kit/golden"
 )
 
 func read(t *testing.T, text []byte) *corev1.Pod {

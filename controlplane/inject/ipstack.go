@@ -9,8 +9,8 @@ import (
 	corev1 "k8s.io/api/core/v1"
 
 	"isthmus.dev/isthmus/internal/hint"
-	"isthmus.dev/isthmus/internal/ipstack"
-	"isthmus.dev/isthmus/internal/settings"
+	"isthmus.dev/isthmus/mesh/ipstack"
+	"isthmus.dev/isthmus/mesh/settings"
 )
 
 const stackFlag = "--" + ipstack.Flag + "="

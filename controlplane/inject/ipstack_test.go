@@ -7,7 +7,7 @@ import (
 
 	corev1 "k8s.io/api/core/v1"
 
-	"isthmus.dev/isthmus/internal/ipstack"
+	"isthmus.dev/isthmus/mesh/ipstack"
 )
 
 func TestInjectionFollowsTheIPStack(t *testing.T) {

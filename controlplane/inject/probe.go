@@ -9,7 +9,7 @@ import (
 	"k8s.io/apimachinery/pkg/util/intstr"
 )
 
-// Probe is one of the application's, as the sidecar makes it in the place of the kubelet: see agent.Probe, which reads it.
+// Probe is one of the application's, as the sidecar makes it in the place of the kubelet: see proxy.Probe, which reads it.
 type Probe struct {
 	HTTP    *httpProbe `json:"http,omitempty"`
 	TCP     *tcpProbe  `json:"tcp,omitempty"`

@@ -6,7 +6,7 @@ import (
 
 	corev1 "k8s.io/api/core/v1"
 
-	"isthmus.dev/isthmus/internal/istiopod"
+	"isthmus.dev/isthmus/config/istio"
 )
 
 // istioCredentials are the volumes by which Istio's proxy reaches istiod. A pod must start after their sources are deleted.
@@ -15,7 +15,7 @@ var istioCredentials = []string{"istiod-ca-cert", "istio-token"}
 // replacesRouter reports whether a gateway with Istio's fixed image, as istioctl installs it, asks for our proxy.
 // Such a pod opts out of Istio's injection, so only our own label selects it.
 func replacesRouter(p *corev1.Pod) bool {
-	return p.Labels[LabelInject] == "enabled" && istiopod.IsRouter(p)
+	return p.Labels[LabelInject] == "enabled" && istio.IsRouter(p)
 }
 
 // stripRouter turns Istio's container at an index into a placeholder. Later changes compare with the result.

@@ -7,8 +7,8 @@ import (
 
 	corev1 "k8s.io/api/core/v1"
 
-	"isthmus.dev/isthmus/internal/istiotrust"
 	"isthmus.dev/isthmus/mesh"
+	"isthmus.dev/isthmus/rule/istiotrust"
 )
 
 // HasSidecar is why an injected pod is left as it is.

@@ -11,9 +11,9 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
-	"isthmus.dev/isthmus/api/workload"
+	"isthmus.dev/isthmus/api/workloadpb"
 	"isthmus.dev/isthmus/internal/bell"
-	"isthmus.dev/isthmus/internal/foreign"
+	"isthmus.dev/isthmus/internal/untrusted"
 	"isthmus.dev/isthmus/mesh"
 )
 
@@ -27,7 +27,7 @@ const (
 )
 
 // checkReport says which bound a report exceeds.
-func checkReport(r *workload.HealthReport) error {
+func checkReport(r *workloadpb.HealthReport) error {
 	if len(r.GetPorts()) > maxPorts || len(r.GetBehind()) > maxBehind {
 		return fmt.Errorf("proxy report has %d ports and %d resource types (limits %d and %d)", len(r.GetPorts()), len(r.GetBehind()), maxPorts, maxBehind)
 	}
@@ -88,33 +88,33 @@ func (s *Secrets) equal(o *Secrets) bool {
 	return s.Anchors == o.Anchors && s.Serial == o.Serial && s.Refused == o.Refused && slices.Equal(s.Application, o.Application) && slices.Equal(s.Bundles, o.Bundles)
 }
 
-func factsOf(r *workload.HealthReport) Facts {
+func factsOf(r *workloadpb.HealthReport) Facts {
 	facts := Facts{Behind: r.GetBehind(), Ports: portsOf(r), Secrets: secretsOf(r.GetSecrets()), IPv6: r.GetIpv6()}
-	facts.SockDiagError = foreign.Clip(r.GetSockDiagError(), maxNack)
+	facts.SockDiagError = untrusted.Clip(r.GetSockDiagError(), maxNack)
 	if f := r.GetLoadFailure(); f != nil {
-		facts.LoadFailure = &LoadFailure{foreign.Clip(f.GetTarget(), mesh.MaxObjectName), foreign.Clip(f.GetReason(), maxNack), time.Unix(f.GetTimeUnix(), 0)}
+		facts.LoadFailure = &LoadFailure{untrusted.Clip(f.GetTarget(), mesh.MaxObjectName), untrusted.Clip(f.GetReason(), maxNack), time.Unix(f.GetTimeUnix(), 0)}
 	}
 	return facts
 }
 
-func secretsOf(s *workload.Secrets) *Secrets {
+func secretsOf(s *workloadpb.Secrets) *Secrets {
 	if s == nil {
 		return nil
 	}
-	out := &Secrets{Serial: s.GetSerial(), Refused: foreign.Clip(s.GetNack(), maxNack), Application: s.GetApplication(), Bundles: s.GetBundles()}
+	out := &Secrets{Serial: s.GetSerial(), Refused: untrusted.Clip(s.GetNack(), maxNack), Application: s.GetApplication(), Bundles: s.GetBundles()}
 	copy(out.Anchors[:], s.GetAnchors())
 	return out
 }
 
 // portsOf reads the ports of a report, by number and each once.
-func portsOf(r *workload.HealthReport) []Port {
+func portsOf(r *workloadpb.HealthReport) []Port {
 	var out []Port
 	for _, p := range r.GetPorts() {
 		port := Port{Number: p.GetPort(), LoopbackOnly: p.GetLoopbackOnly()}
 		switch p.GetState() {
-		case workload.PortHealth_STATE_DOWN:
+		case workloadpb.PortHealth_STATE_DOWN:
 			port.State = Down
-		case workload.PortHealth_STATE_BUSY:
+		case workloadpb.PortHealth_STATE_BUSY:
 			port.State = Busy
 		}
 		out = append(out, port)

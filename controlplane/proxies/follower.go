@@ -14,7 +14,7 @@ import (
 
 	"isthmus.dev/isthmus/controlplane/world"
 	"isthmus.dev/isthmus/internal/bell"
-	"isthmus.dev/isthmus/internal/pmap"
+	"isthmus.dev/isthmus/internal/immutable"
 	"isthmus.dev/isthmus/mesh"
 	"isthmus.dev/isthmus/rule"
 	"isthmus.dev/isthmus/trust/identity"
@@ -218,13 +218,13 @@ func (f *Follower) follow() {
 		f.gives(now.Trust)
 	}
 	f.news = f.news || old.Trust != now.Trust || old.Ready != now.Ready
-	for name := range pmap.Diff(old.Workloads, now.Workloads) {
+	for name := range immutable.Diff(old.Workloads, now.Workloads) {
 		if (old.Workloads.At(name) == nil) != (now.Workloads.At(name) == nil) {
 			f.news = true // who is registered
 			break
 		}
 	}
-	for name := range pmap.Diff(old.Objects, now.Objects) {
+	for name := range immutable.Diff(old.Objects, now.Objects) {
 		var connect time.Duration
 		if o := now.Objects.At(name); o != nil {
 			connect = connectOf(*o)

@@ -3,24 +3,24 @@ package proxies
 import (
 	"testing"
 
-	"isthmus.dev/isthmus/api/workload"
+	"isthmus.dev/isthmus/api/workloadpb"
 	"isthmus.dev/isthmus/controlplane/world"
 	"isthmus.dev/isthmus/mesh"
 )
 
 func TestDrainingGatewayMakesClientsReconnect(t *testing.T) {
-	ready := &workload.HealthReport{Ready: true}
-	round := func(n uint32) *workload.HealthReport {
-		return &workload.HealthReport{Message: "draining", DrainRound: n}
+	ready := &workloadpb.HealthReport{Ready: true}
+	round := func(n uint32) *workloadpb.HealthReport {
+		return &workloadpb.HealthReport{Message: "draining", DrainRound: n}
 	}
 	type step struct {
 		stream uint64
-		report *workload.HealthReport // nil: the stream ends
+		report *workloadpb.HealthReport // nil: the stream ends
 		want   GatewayState
 	}
 	for why, steps := range map[string][]step{
 		"gateways that start, hang or crash move nothing": {
-			{1, ready, GatewayState{}}, {2, ready, GatewayState{}}, {1, &workload.HealthReport{Message: "envoy is not responding"}, GatewayState{}}, {2, nil, GatewayState{}},
+			{1, ready, GatewayState{}}, {2, ready, GatewayState{}}, {1, &workloadpb.HealthReport{Message: "envoy is not responding"}, GatewayState{}}, {2, nil, GatewayState{}},
 		},
 		"each round of one of two gateways counts once": {
 			{1, ready, GatewayState{}}, {2, ready, GatewayState{}},

@@ -14,7 +14,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	"isthmus.dev/isthmus/api/rpc/workloadrpc"
-	"isthmus.dev/isthmus/api/workload"
+	"isthmus.dev/isthmus/api/workloadpb"
 	"isthmus.dev/isthmus/internal/hint"
 	"isthmus.dev/isthmus/mesh"
 )
@@ -141,7 +141,7 @@ func (l *line) read() error {
 
 // ask sends a question. Whoever has the turn calls it: since every question before is answered, it does not wait for the
 // agent to read.
-func (l *line) ask(q *inquiry, question *workload.Question) error {
+func (l *line) ask(q *inquiry, question *workloadpb.Question) error {
 	l.sending.Lock()
 	defer l.sending.Unlock()
 	if l.over {
@@ -167,7 +167,7 @@ func (s *Inspector) Connected(proxy mesh.ProxyID) bool {
 
 // Ask puts a question to the agent of a proxy, whose id it sets, and calls take with one part of the answer after the
 // other. It gives up after 10 s; the error's code is proxy_away then, as for a proxy that is not connected.
-func (s *Inspector) Ask(ctx context.Context, proxy mesh.ProxyID, question *workload.Question, take func([]byte) error) error {
+func (s *Inspector) Ask(ctx context.Context, proxy mesh.ProxyID, question *workloadpb.Question, take func([]byte) error) error {
 	s.mu.Lock()
 	l := s.lines[proxy]
 	s.mu.Unlock()

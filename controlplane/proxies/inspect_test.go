@@ -18,7 +18,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	"isthmus.dev/isthmus/api/rpc/workloadrpc"
-	"isthmus.dev/isthmus/api/workload"
+	"isthmus.dev/isthmus/api/workloadpb"
 	"isthmus.dev/isthmus/internal/hint"
 	"isthmus.dev/isthmus/mesh"
 )
@@ -54,7 +54,7 @@ func inspected(t *testing.T, test func(i *inspection)) {
 }
 
 // agent opens a stream and answers each question on it with a function, nil: never.
-func (i *inspection) agent(ctx context.Context, answer func(*workload.Question, workloadrpc.Inspection_InspectClient)) (ended <-chan error) {
+func (i *inspection) agent(ctx context.Context, answer func(*workloadpb.Question, workloadrpc.Inspection_InspectClient)) (ended <-chan error) {
 	stream, err := i.client.Inspect(ctx)
 	if err != nil {
 		i.Fatal(err)
@@ -80,7 +80,7 @@ func (i *inspection) agent(ctx context.Context, answer func(*workload.Question, 
 func (i *inspection) ask(ctx context.Context) (answer, failure string, took time.Duration) {
 	start := time.Now()
 	var parts bytes.Buffer
-	err := i.inspector.Ask(ctx, asked, &workload.Question{Subject: workload.Subject_SUBJECT_ALL}, func(p []byte) error {
+	err := i.inspector.Ask(ctx, asked, &workloadpb.Question{Subject: workloadpb.Subject_SUBJECT_ALL}, func(p []byte) error {
 		parts.Write(p)
 		return nil
 	})
@@ -93,9 +93,9 @@ func (i *inspection) ask(ctx context.Context) (answer, failure string, took time
 	return parts.String(), failure, time.Since(start)
 }
 
-func say(text string, last bool) func(*workload.Question, workloadrpc.Inspection_InspectClient) {
-	return func(q *workload.Question, s workloadrpc.Inspection_InspectClient) {
-		_ = s.Send(&workload.Answer{Id: q.GetId(), Part: []byte(text), Last: last})
+func say(text string, last bool) func(*workloadpb.Question, workloadrpc.Inspection_InspectClient) {
+	return func(q *workloadpb.Question, s workloadrpc.Inspection_InspectClient) {
+		_ = s.Send(&workloadpb.Answer{Id: q.GetId(), Part: []byte(text), Last: last})
 	}
 }
 
@@ -103,32 +103,32 @@ func say(text string, last bool) func(*workload.Question, workloadrpc.Inspection
 func TestAsk(t *testing.T) {
 	tests := []struct {
 		why     string
-		answer  func(*workload.Question, workloadrpc.Inspection_InspectClient)
+		answer  func(*workloadpb.Question, workloadrpc.Inspection_InspectClient)
 		want    string
 		failure string // a part of it
 		within  time.Duration
 	}{
-		{"in parts", func(q *workload.Question, s workloadrpc.Inspection_InspectClient) {
+		{"in parts", func(q *workloadpb.Question, s workloadrpc.Inspection_InspectClient) {
 			say("one ", false)(q, s)
 			time.Sleep(time.Second)
 			say("two", true)(q, s)
 		}, "one two", "", time.Second},
 		{"it stands still", nil, "", "proxy_away: sidecar shop/ratings-1 is connected but did not respond", answerWithin},
 		{"it stands still in the middle", say("one ", false), "one ", "proxy_away: sidecar shop/ratings-1 is connected but did not respond", answerWithin},
-		{"it says why not", func(q *workload.Question, s workloadrpc.Inspection_InspectClient) {
-			_ = s.Send(&workload.Answer{Id: q.GetId(), Last: true, Error: "envoy answers 400: unknown logger"})
+		{"it says why not", func(q *workloadpb.Question, s workloadrpc.Inspection_InspectClient) {
+			_ = s.Send(&workloadpb.Answer{Id: q.GetId(), Last: true, Error: "envoy answers 400: unknown logger"})
 		}, "", "proxy_refused: sidecar shop/ratings-1: envoy answers 400: unknown logger", 0},
-		{"its Envoy stands still", func(q *workload.Question, s workloadrpc.Inspection_InspectClient) {
-			_ = s.Send(&workload.Answer{Id: q.GetId(), Last: true, Error: "envoy does not answer", Silent: true})
+		{"its Envoy stands still", func(q *workloadpb.Question, s workloadrpc.Inspection_InspectClient) {
+			_ = s.Send(&workloadpb.Answer{Id: q.GetId(), Last: true, Error: "envoy does not answer", Silent: true})
 		}, "", "proxy_away: sidecar shop/ratings-1: envoy does not answer", 0},
-		{"its reason has no end", func(q *workload.Question, s workloadrpc.Inspection_InspectClient) {
-			_ = s.Send(&workload.Answer{Id: q.GetId(), Last: true, Error: "x" + strings.Repeat("é", 1<<20)})
+		{"its reason has no end", func(q *workloadpb.Question, s workloadrpc.Inspection_InspectClient) {
+			_ = s.Send(&workloadpb.Answer{Id: q.GetId(), Last: true, Error: "x" + strings.Repeat("é", 1<<20)})
 		}, "", "proxy_refused: sidecar shop/ratings-1: xéé", 0},
 		{"too much in one part", say(strings.Repeat("x", maxAnswer+1), true), "", "answer_too_large: sidecar shop/ratings-1: the proxy's response exceeds 16 MiB", 0},
-		{"an answer to another question", func(q *workload.Question, s workloadrpc.Inspection_InspectClient) {
-			_ = s.Send(&workload.Answer{Id: q.GetId() + 1, Part: []byte("x"), Last: true})
+		{"an answer to another question", func(q *workloadpb.Question, s workloadrpc.Inspection_InspectClient) {
+			_ = s.Send(&workloadpb.Answer{Id: q.GetId() + 1, Part: []byte("x"), Last: true})
 		}, "", "proxy_away: sidecar shop/ratings-1 is not connected", 0},
-		{"it hangs up", func(_ *workload.Question, s workloadrpc.Inspection_InspectClient) { _ = s.CloseSend() }, "", "proxy_away: sidecar shop/ratings-1 is not connected", 0},
+		{"it hangs up", func(_ *workloadpb.Question, s workloadrpc.Inspection_InspectClient) { _ = s.CloseSend() }, "", "proxy_away: sidecar shop/ratings-1 is not connected", 0},
 	}
 	for _, test := range tests {
 		t.Run(test.why, func(t *testing.T) {
@@ -146,8 +146,8 @@ func TestAsk(t *testing.T) {
 // TestAnswerWithoutEnd: an agent that sends parts for ever loses its stream at the bound.
 func TestAnswerWithoutEnd(t *testing.T) {
 	inspected(t, func(i *inspection) {
-		ended := i.agent(i.Context(), func(q *workload.Question, s workloadrpc.Inspection_InspectClient) {
-			for s.Send(&workload.Answer{Id: q.GetId(), Part: make([]byte, 1<<20)}) == nil {
+		ended := i.agent(i.Context(), func(q *workloadpb.Question, s workloadrpc.Inspection_InspectClient) {
+			for s.Send(&workloadpb.Answer{Id: q.GetId(), Part: make([]byte, 1<<20)}) == nil {
 			}
 		})
 		got, failure, _ := i.ask(i.Context())
@@ -164,7 +164,7 @@ func TestAnswerWithoutEnd(t *testing.T) {
 func TestOneQuestionAtATime(t *testing.T) {
 	inspected(t, func(i *inspection) {
 		var open int
-		i.agent(i.Context(), func(q *workload.Question, s workloadrpc.Inspection_InspectClient) {
+		i.agent(i.Context(), func(q *workloadpb.Question, s workloadrpc.Inspection_InspectClient) {
 			if open++; open > 1 {
 				i.Error("two questions at a time")
 			}
@@ -230,7 +230,7 @@ func TestReaderGone(t *testing.T) {
 	inspected(t, func(i *inspection) {
 		i.agent(i.Context(), say(strings.Repeat("x", 1<<20), true))
 		gone := errors.New("gone")
-		if err := i.inspector.Ask(i.Context(), asked, &workload.Question{}, func([]byte) error { return gone }); !errors.Is(err, gone) {
+		if err := i.inspector.Ask(i.Context(), asked, &workloadpb.Question{}, func([]byte) error { return gone }); !errors.Is(err, gone) {
 			i.Errorf("got %v", err)
 		}
 		if got, failure, _ := i.ask(i.Context()); len(got) != 1<<20 {

@@ -6,7 +6,7 @@ import (
 	"slices"
 	"time"
 
-	"isthmus.dev/isthmus/internal/pmap"
+	"isthmus.dev/isthmus/internal/immutable"
 	"isthmus.dev/isthmus/mesh"
 	"isthmus.dev/isthmus/trust/identity"
 )
@@ -26,9 +26,9 @@ type Leaf struct {
 
 // leaves are the certificates that were issued and may still be in use, by proxy. It is a value: adding makes another.
 type leaves struct {
-	of   pmap.Map[mesh.ProxyID, []Leaf] // each by end, soonest first; never empty
-	size int                            // 0 <= size <= maxLeaves
-	next uint64                         // number of the next entry; no number is given twice
+	of   immutable.Map[mesh.ProxyID, []Leaf] // each by end, soonest first; never empty
+	size int                                 // 0 <= size <= maxLeaves
+	next uint64                              // number of the next entry; no number is given twice
 	// unknown is until when certificates may be in use that are not here, because a damaged file had them; aside is
 	// where that file is.
 	unknown time.Time

@@ -20,8 +20,8 @@ import (
 	"isthmus.dev/isthmus/internal/atomicfile"
 	"isthmus.dev/isthmus/internal/bell"
 	"isthmus.dev/isthmus/internal/hint"
-	"isthmus.dev/isthmus/internal/quota"
 	"isthmus.dev/isthmus/mesh"
+	"isthmus.dev/isthmus/mesh/quota"
 	"isthmus.dev/isthmus/trust/ca"
 	"isthmus.dev/isthmus/trust/identity"
 )

@@ -1,6 +1,6 @@
 package proxies
 
-import "isthmus.dev/isthmus/internal/limits"
+import "isthmus.dev/isthmus/mesh/limits"
 
 // Limits returns the use of each share of the ledger.
 func (l *Ledger) Limits() (readings []limits.Reading) {

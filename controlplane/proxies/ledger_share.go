@@ -4,9 +4,9 @@ import (
 	"fmt"
 	"time"
 
-	"isthmus.dev/isthmus/internal/pmap"
-	"isthmus.dev/isthmus/internal/quota"
+	"isthmus.dev/isthmus/internal/immutable"
 	"isthmus.dev/isthmus/mesh"
+	"isthmus.dev/isthmus/mesh/quota"
 )
 
 const (
@@ -45,7 +45,7 @@ func costOf(of []Leaf) (cost int) {
 
 // usage is the cost of the ledger's certificates by party. Like leaves, it is a value.
 type usage struct {
-	byParty pmap.Map[quota.Party, int]
+	byParty immutable.Map[quota.Party, int]
 	total   int
 }
 

@@ -8,8 +8,8 @@ import (
 	"time"
 
 	"isthmus.dev/isthmus/internal/hint"
-	"isthmus.dev/isthmus/internal/quota"
 	"isthmus.dev/isthmus/mesh"
+	"isthmus.dev/isthmus/mesh/quota"
 	"isthmus.dev/isthmus/trust/identity"
 )
 

@@ -10,8 +10,8 @@ import (
 	"strings"
 	"time"
 
-	"isthmus.dev/isthmus/internal/quota"
 	"isthmus.dev/isthmus/mesh"
+	"isthmus.dev/isthmus/mesh/quota"
 	"isthmus.dev/isthmus/trust/identity"
 )
 

@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"isthmus.dev/isthmus/controlplane/world"
-	"isthmus.dev/isthmus/internal/pmap"
+	"isthmus.dev/isthmus/internal/immutable"
 	"isthmus.dev/isthmus/mesh"
 	"isthmus.dev/isthmus/trust/identity"
 )
@@ -33,7 +33,7 @@ type machine struct {
 	waiting         map[mesh.WorkloadName]bool // entries with a deadline
 	due             time.Time                  // no deadline of an entry is earlier; any if none waits
 	// before are the workloads known from before the start, until late: those without an entry have not come back.
-	before pmap.Map[mesh.WorkloadName, mesh.Workload]
+	before immutable.Map[mesh.WorkloadName, mesh.Workload]
 	late   time.Time
 	state  *world.Snapshot // as last published
 }
@@ -179,7 +179,7 @@ func (m *machine) missing(now time.Time) (names []mesh.WorkloadName) {
 			names = append(names, name)
 		}
 	}
-	m.before = pmap.Map[mesh.WorkloadName, mesh.Workload]{}
+	m.before = immutable.Map[mesh.WorkloadName, mesh.Workload]{}
 	return names
 }
 
@@ -200,7 +200,7 @@ func (m *machine) published(now time.Time, s *world.Snapshot) []mesh.Update {
 		}
 	}
 	var names []mesh.WorkloadName
-	for name := range pmap.Diff(old.Workloads, s.Workloads) {
+	for name := range immutable.Diff(old.Workloads, s.Workloads) {
 		e, w := m.entries[name], s.Workloads.At(name)
 		switch {
 		case e == nil:

@@ -3,18 +3,18 @@ package proxies
 import (
 	"context"
 
-	"isthmus.dev/isthmus/api/workload"
-	"isthmus.dev/isthmus/controlplane/internal/podslot"
+	"isthmus.dev/isthmus/api/workloadpb"
+	"isthmus.dev/isthmus/controlplane/allocate"
 )
 
 // maxMovedSlots limits the names in one report.
 const maxMovedSlots = 1024
 
 // MovedSlots delivers the gateways' reports of slots that lead to other pods, to one receiver.
-func (t *Tracker) MovedSlots() <-chan podslot.Moved { return t.moved }
+func (t *Tracker) MovedSlots() <-chan allocate.MovedPod { return t.moved }
 
 // noteMoved queues a gateway's batch once. A gateway reports the next one only after a confirmation, so that replaces it.
-func (s *session) noteMoved(report *workload.HealthReport) {
+func (s *session) noteMoved(report *workloadpb.HealthReport) {
 	batch := report.GetMovedBatch()
 	if len(report.GetMovedSlots()) == 0 || batch == s.movedBatch {
 		return
@@ -24,13 +24,13 @@ func (s *session) noteMoved(report *workload.HealthReport) {
 	case <-s.moved:
 	default:
 	}
-	s.moved <- podslot.Moved{Names: report.GetMovedSlots(), Done: func() { s.order(Order{MovedBatch: batch}) }}
+	s.moved <- allocate.MovedPod{Names: report.GetMovedSlots(), Done: func() { s.order(Order{MovedBatch: batch}) }}
 }
 
 // forwardMoved keeps a receiver that waits for the registry from delaying health reports.
 func (s *session) forwardMoved(ctx context.Context) {
-	var next podslot.Moved
-	var to chan<- podslot.Moved // nil while no batch waits
+	var next allocate.MovedPod
+	var to chan<- allocate.MovedPod // nil while no batch waits
 	for {
 		select {
 		case next = <-s.moved:

@@ -5,7 +5,7 @@ import (
 	"testing"
 	"testing/synctest"
 
-	"isthmus.dev/isthmus/api/workload"
+	"isthmus.dev/isthmus/api/workloadpb"
 	"isthmus.dev/isthmus/mesh"
 )
 
@@ -18,7 +18,7 @@ func TestEachBatchOfAGatewayIsDeliveredOnce(t *testing.T) {
 			session := tracker.Sink("")(mesh.ProxyID{Kind: kind}, func(o Order) { confirmed = append(confirmed, o.MovedBatch) })
 			defer session.Close(0)
 			for _, batch := range []uint64{1, 1, 2} {
-				session.Report(&workload.HealthReport{MovedSlots: []string{"slot"}, MovedBatch: batch})
+				session.Report(&workloadpb.HealthReport{MovedSlots: []string{"slot"}, MovedBatch: batch})
 				synctest.Wait()
 				select {
 				case moved := <-tracker.MovedSlots():

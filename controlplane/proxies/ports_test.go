@@ -9,7 +9,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 	"pgregory.net/rapid"
 
-	"isthmus.dev/isthmus/api/workload"
+	"isthmus.dev/isthmus/api/workloadpb"
 	"isthmus.dev/isthmus/config"
 	"isthmus.dev/isthmus/controlplane/world"
 	"isthmus.dev/isthmus/mesh"
@@ -165,8 +165,8 @@ func TestOrderOfReports(t *testing.T) {
 }
 
 func TestPortsOf(t *testing.T) {
-	got := portsOf(&workload.HealthReport{Ports: []*workload.PortHealth{
-		{Port: 9, State: workload.PortHealth_STATE_BUSY}, {Port: 8, State: workload.PortHealth_STATE_DOWN, LoopbackOnly: true}, {Port: 8}, {Port: 10, State: 99},
+	got := portsOf(&workloadpb.HealthReport{Ports: []*workloadpb.PortHealth{
+		{Port: 9, State: workloadpb.PortHealth_STATE_BUSY}, {Port: 8, State: workloadpb.PortHealth_STATE_DOWN, LoopbackOnly: true}, {Port: 8}, {Port: 10, State: 99},
 	}})
 	want := []Port{{Number: 8, State: Down, LoopbackOnly: true}, {Number: 9, State: Busy}, {Number: 10, State: Up}}
 	if diff := cmp.Diff(want, got); diff != "" {

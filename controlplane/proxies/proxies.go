@@ -19,8 +19,8 @@ import (
 	"time"
 
 	"isthmus.dev/isthmus/api/rpc/workloadrpc"
-	"isthmus.dev/isthmus/api/workload"
-	"isthmus.dev/isthmus/controlplane/internal/podslot"
+	"isthmus.dev/isthmus/api/workloadpb"
+	"isthmus.dev/isthmus/controlplane/allocate"
 	"isthmus.dev/isthmus/controlplane/world"
 	"isthmus.dev/isthmus/mesh"
 	"isthmus.dev/isthmus/trust/identity"
@@ -65,7 +65,7 @@ type Tracker struct {
 	direct   *Streams // serves Report
 	facts    ledger
 	gateways gateways
-	moved    chan podslot.Moved
+	moved    chan allocate.MovedPod
 }
 
 // event is what a stream tells Run.
@@ -74,8 +74,8 @@ type event struct {
 	name   mesh.WorkloadName
 	proxy  mesh.ProxyKind
 	stream uint64
-	report *workload.HealthReport // of reported
-	extra  time.Duration          // of ended: added to the grace period
+	report *workloadpb.HealthReport // of reported
+	extra  time.Duration            // of ended: added to the grace period
 }
 
 type eventKind int
@@ -97,7 +97,7 @@ func New(config Config) *Tracker {
 	if config.Reconnect == 0 {
 		config.Reconnect = 15 * time.Second
 	}
-	t := &Tracker{config: config, events: make(chan event), stopped: make(chan struct{}), moved: make(chan podslot.Moved)}
+	t := &Tracker{config: config, events: make(chan event), stopped: make(chan struct{}), moved: make(chan allocate.MovedPod)}
 	t.direct = NewStreams(StreamsConfig{Basis: config.Basis, Reissue: config.Reissue, Identify: func(ctx context.Context) (mesh.ProxyID, error) {
 		name, err := config.Identify(ctx)
 		return mesh.ProxyID{Kind: mesh.Sidecar, Namespace: name.Namespace, Instance: name.Name}, err

@@ -20,7 +20,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	"isthmus.dev/isthmus/api/rpc/workloadrpc"
-	"isthmus.dev/isthmus/api/workload"
+	"isthmus.dev/isthmus/api/workloadpb"
 	"isthmus.dev/isthmus/controlplane/world"
 	"isthmus.dev/isthmus/internal/bell"
 	"isthmus.dev/isthmus/mesh"
@@ -176,13 +176,13 @@ func TestStream(t *testing.T) {
 			}
 		}
 		for _, ready := range []bool{true, false, true} {
-			if err := stream.Send(&workload.HealthReport{Ready: ready}); err != nil {
+			if err := stream.Send(&workloadpb.HealthReport{Ready: ready}); err != nil {
 				t.Fatal(err)
 			}
 			expect("as reported", time.Millisecond, ready)
 		}
-		report := &workload.HealthReport{Ready: true, Behind: []string{"routes"}, Ports: []*workload.PortHealth{
-			{Port: 8000, State: workload.PortHealth_STATE_UP}, {Port: 9999, State: workload.PortHealth_STATE_DOWN}}}
+		report := &workloadpb.HealthReport{Ready: true, Behind: []string{"routes"}, Ports: []*workloadpb.PortHealth{
+			{Port: 8000, State: workloadpb.PortHealth_STATE_UP}, {Port: 9999, State: workloadpb.PortHealth_STATE_DOWN}}}
 		if err := stream.Send(report); err != nil {
 			t.Fatal(err)
 		}
@@ -199,10 +199,10 @@ func TestStream(t *testing.T) {
 		if _, ok := tracker.Facts(ratings); ok {
 			t.Error("the word of an agent that went still counts")
 		}
-		for why, report := range map[string]*workload.HealthReport{
-			"too many ports":      {Ports: make([]*workload.PortHealth, maxPorts+1)},
-			"a hash that is none": {Secrets: &workload.Secrets{Anchors: make([]byte, 33)}},
-			"an endless serial":   {Secrets: &workload.Secrets{Serial: strings.Repeat("f", maxSerial+1)}},
+		for why, report := range map[string]*workloadpb.HealthReport{
+			"too many ports":      {Ports: make([]*workloadpb.PortHealth, maxPorts+1)},
+			"a hash that is none": {Secrets: &workloadpb.Secrets{Anchors: make([]byte, 33)}},
+			"an endless serial":   {Secrets: &workloadpb.Secrets{Serial: strings.Repeat("f", maxSerial+1)}},
 		} {
 			flood, err := client.Report(ctx)
 			if err != nil {

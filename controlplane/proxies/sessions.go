@@ -6,8 +6,8 @@ import (
 	"sync"
 	"time"
 
-	"isthmus.dev/isthmus/api/workload"
-	"isthmus.dev/isthmus/controlplane/internal/podslot"
+	"isthmus.dev/isthmus/api/workloadpb"
+	"isthmus.dev/isthmus/controlplane/allocate"
 	"isthmus.dev/isthmus/mesh"
 )
 
@@ -25,7 +25,7 @@ type session struct {
 	replica string
 	proxy   mesh.ProxyID
 	order   func(Order)
-	last    *workload.HealthReport
+	last    *workloadpb.HealthReport
 	// graceUntil is the end of the extra grace period of a later session that has closed. Unless this session reports again, the
 	// agent has probably left it, so its end must not shorten that period.
 	graceUntil time.Time
@@ -34,7 +34,7 @@ type session struct {
 	// stopWatching is nil unless the proxy is an east-west gateway.
 	stopWatching context.CancelFunc
 	// moved has capacity 1, and movedBatch is the last batch that it got.
-	moved      chan podslot.Moved
+	moved      chan allocate.MovedPod
 	movedBatch uint64
 }
 
@@ -45,7 +45,7 @@ func (t *Tracker) Sink(replica string) Sink {
 		if proxy.Kind == mesh.EastWest {
 			var ctx context.Context
 			ctx, s.stopWatching = context.WithCancel(context.Background())
-			s.moved = make(chan podslot.Moved, 1)
+			s.moved = make(chan allocate.MovedPod, 1)
 			go s.watchGateways(ctx)
 			go s.forwardMoved(ctx)
 		}
@@ -70,7 +70,7 @@ func (s *session) tell(e event) {
 	}
 }
 
-func (s *session) Report(report *workload.HealthReport) {
+func (s *session) Report(report *workloadpb.HealthReport) {
 	t, name := s.tracker, s.proxy.Workload()
 	if s.stopWatching != nil {
 		t.gateways.set(s.id, gatewayReportOf(report))

@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"isthmus.dev/isthmus/api/rpc/workloadrpc"
-	"isthmus.dev/isthmus/api/workload"
+	"isthmus.dev/isthmus/api/workloadpb"
 	"isthmus.dev/isthmus/controlplane/world"
 	"isthmus.dev/isthmus/internal/bell"
 	"isthmus.dev/isthmus/mesh"
@@ -29,7 +29,7 @@ func TestHealthFollowsAnAgentAcrossReplicas(t *testing.T) {
 		}
 		open := func(replica string, ready bool) Session {
 			s := tracker.Sink(replica)(id, func(Order) {})
-			s.Report(&workload.HealthReport{Ready: ready})
+			s.Report(&workloadpb.HealthReport{Ready: ready})
 			return s
 		}
 		expect := func(why string, after time.Duration, ready bool) {
@@ -45,7 +45,7 @@ func TestHealthFollowsAnAgentAcrossReplicas(t *testing.T) {
 		stale.Close(0)
 		expect("a thawed replica repeated a stream that had ended", time.Minute, true)
 		stale = open("b", false)
-		live.Report(&workload.HealthReport{Ready: true})
+		live.Report(&workloadpb.HealthReport{Ready: true})
 		expect("the stream with the latest report counts", 0, true)
 		stale.Close(0)
 		open("a", false).Close(0)
@@ -63,7 +63,7 @@ func TestHealthFollowsAnAgentAcrossReplicas(t *testing.T) {
 
 		live, stale = open("a", true), open("b", true)
 		stale.Close(time.Minute)
-		live.Report(&workload.HealthReport{Ready: true})
+		live.Report(&workloadpb.HealthReport{Ready: true})
 		live.Close(0)
 		expect("it reported after the other replica was lost, and then died", 3*time.Second, false)
 	})
@@ -133,10 +133,10 @@ type idleAgent struct {
 	ctx context.Context
 }
 
-func (a idleAgent) Context() context.Context     { return a.ctx }
-func (idleAgent) Send(*workload.HealthAck) error { return nil }
+func (a idleAgent) Context() context.Context       { return a.ctx }
+func (idleAgent) Send(*workloadpb.HealthAck) error { return nil }
 
-func (a idleAgent) Recv() (*workload.HealthReport, error) {
+func (a idleAgent) Recv() (*workloadpb.HealthReport, error) {
 	<-a.ctx.Done()
 	return nil, io.EOF
 }

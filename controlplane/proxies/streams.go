@@ -14,7 +14,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	"isthmus.dev/isthmus/api/rpc/workloadrpc"
-	"isthmus.dev/isthmus/api/workload"
+	"isthmus.dev/isthmus/api/workloadpb"
 	"isthmus.dev/isthmus/mesh"
 	"isthmus.dev/isthmus/trust/identity"
 )
@@ -45,7 +45,7 @@ type Sink func(proxy mesh.ProxyID, order func(Order)) Session
 
 // Session is the receiving end of one health stream. Its methods are not called concurrently.
 type Session interface {
-	Report(*workload.HealthReport)
+	Report(*workloadpb.HealthReport)
 	// Close ends the session. The workload keeps its health for the usual grace period and extra.
 	Close(extra time.Duration)
 }
@@ -79,7 +79,7 @@ type agentStream struct {
 	proxy mesh.ProxyID
 	// Guarded by Streams.mu.
 	number  uint64
-	last    *workload.HealthReport
+	last    *workloadpb.HealthReport
 	session Session // nil without a sink
 
 	mu      sync.Mutex // guards order
@@ -213,7 +213,7 @@ func (s *Streams) sendOrders(ctx context.Context, stream workloadrpc.Health_Repo
 		}
 		var within time.Duration
 		s.locked(func() { within = max(time.Duration(len(s.open))*spreadEach, leastSpread) })
-		err := stream.Send(&workload.HealthAck{
+		err := stream.Send(&workloadpb.HealthAck{
 			Epoch: basis.Epoch, RootId: basis.Root[:], WithinMs: uint32(within.Milliseconds()), Unrecorded: order.Unrecorded, StopAccepting: order.StopAccepting,
 			Replicas: order.Replicas, MovedBatch: order.MovedBatch,
 		})

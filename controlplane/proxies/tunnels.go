@@ -8,14 +8,14 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
-	"isthmus.dev/isthmus/api/workload"
+	"isthmus.dev/isthmus/api/workloadpb"
 )
 
 // maxTunnelReport has room for every member of a hub, in bytes.
 const maxTunnelReport = 32 << 10
 
 // setTunnels records what the gateway on a stream reports about its tunnels. nil removes that.
-func (g *gateways) setTunnels(stream uint64, report *workload.TunnelReport) {
+func (g *gateways) setTunnels(stream uint64, report *workloadpb.TunnelReport) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	before := g.tunnels[stream]
@@ -23,7 +23,7 @@ func (g *gateways) setTunnels(stream uint64, report *workload.TunnelReport) {
 		return
 	}
 	if g.tunnels == nil {
-		g.tunnels = map[uint64]*workload.TunnelReport{}
+		g.tunnels = map[uint64]*workloadpb.TunnelReport{}
 	}
 	if g.tunnels[stream] = report; report == nil {
 		delete(g.tunnels, stream)
@@ -49,7 +49,7 @@ func (g *gateways) replicas() string {
 }
 
 // Tunnels returns what the connected east-west gateways report about tunnels. The reports must not be changed.
-func (t *Tracker) Tunnels() (all []*workload.TunnelReport) {
+func (t *Tracker) Tunnels() (all []*workloadpb.TunnelReport) {
 	t.gateways.mu.Lock()
 	defer t.gateways.mu.Unlock()
 	for _, stream := range slices.Sorted(maps.Keys(t.gateways.tunnels)) {

@@ -7,7 +7,7 @@ import (
 	"testing"
 	"testing/synctest"
 
-	"isthmus.dev/isthmus/api/workload"
+	"isthmus.dev/isthmus/api/workloadpb"
 )
 
 func TestHubGatewaysLearnOfTheirReplicas(t *testing.T) {
@@ -17,19 +17,19 @@ func TestHubGatewaysLearnOfTheirReplicas(t *testing.T) {
 		ctx, cancel := context.WithCancel(t.Context())
 		defer cancel()
 		go (&session{tracker: tracker, id: 9, order: func(o Order) { orders <- o.Replicas }}).watchGateways(ctx)
-		at := func(address string) *workload.HealthReport {
-			return &workload.HealthReport{Ready: true, Tunnels: &workload.TunnelReport{Address: address}}
+		at := func(address string) *workloadpb.HealthReport {
+			return &workloadpb.HealthReport{Ready: true, Tunnels: &workloadpb.TunnelReport{Address: address}}
 		}
 		draining := at("10.0.0.2:15443")
 		draining.DrainRound = 1
 		for _, step := range []struct {
 			why     string
 			stream  uint64
-			report  *workload.HealthReport // nil: the stream ends
+			report  *workloadpb.HealthReport // nil: the stream ends
 			want    []string
 			reports int
 		}{
-			{"a gateway without tunnels", 1, &workload.HealthReport{Ready: true}, nil, 0},
+			{"a gateway without tunnels", 1, &workloadpb.HealthReport{Ready: true}, nil, 0},
 			{"the first replica", 1, at("10.0.0.2:15443"), []string{"10.0.0.2:15443"}, 1},
 			{"the second", 2, at("10.0.0.1:15443"), []string{"10.0.0.1:15443,10.0.0.2:15443"}, 2},
 			{"it reconnects before its old stream ends", 3, at("10.0.0.1:15443"), nil, 3},
@@ -57,14 +57,14 @@ func TestDrainingHubMakesAMembersClientsReconnect(t *testing.T) {
 	for _, step := range []struct {
 		why    string
 		stream uint64
-		report *workload.TunnelReport
+		report *workloadpb.TunnelReport
 		want   uint32
 	}{
-		{"a count from before this stream", 1, &workload.TunnelReport{Reconnects: 3}, 0},
-		{"a hub drains", 1, &workload.TunnelReport{Reconnects: 4}, 1},
-		{"another change of the report", 1, &workload.TunnelReport{Reconnects: 4, Failures: map[string]string{"hub": "refused"}}, 1},
-		{"a second gateway", 2, &workload.TunnelReport{}, 1},
-		{"the hub tells that one", 2, &workload.TunnelReport{Reconnects: 1}, 2},
+		{"a count from before this stream", 1, &workloadpb.TunnelReport{Reconnects: 3}, 0},
+		{"a hub drains", 1, &workloadpb.TunnelReport{Reconnects: 4}, 1},
+		{"another change of the report", 1, &workloadpb.TunnelReport{Reconnects: 4, Failures: map[string]string{"hub": "refused"}}, 1},
+		{"a second gateway", 2, &workloadpb.TunnelReport{}, 1},
+		{"the hub tells that one", 2, &workloadpb.TunnelReport{Reconnects: 1}, 2},
 		{"a stream ends", 1, nil, 2},
 	} {
 		tracker.gateways.setTunnels(step.stream, step.report)
@@ -75,8 +75,8 @@ func TestDrainingHubMakesAMembersClientsReconnect(t *testing.T) {
 }
 
 func TestOversizedTunnelReportIsRejected(t *testing.T) {
-	report := &workload.TunnelReport{ListenFailure: strings.Repeat("x", maxTunnelReport)}
-	if err := checkReport(&workload.HealthReport{Tunnels: report}); err == nil {
+	report := &workloadpb.TunnelReport{ListenFailure: strings.Repeat("x", maxTunnelReport)}
+	if err := checkReport(&workloadpb.HealthReport{Tunnels: report}); err == nil {
 		t.Error("the report was accepted")
 	}
 }

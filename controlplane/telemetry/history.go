@@ -14,9 +14,8 @@ import (
 	"github.com/prometheus/prometheus/promql"
 	"golang.org/x/sync/errgroup"
 
-	"isthmus.dev/isthmus/controlplane/telemetry/internal/partial"
-	"isthmus.dev/isthmus/internal/denial"
 	"isthmus.dev/isthmus/mesh"
+	"isthmus.dev/isthmus/mesh/denial"
 	"isthmus.dev/isthmus/mesh/traffic"
 )
 
@@ -53,7 +52,7 @@ func (q *Queries) History(ctx context.Context, now time.Time, d time.Duration) (
 	}
 	end := now.Add(-w.Span)
 	start, probed := q.recordedSince(ctx, w.Self, now.Add(-d), end)
-	if probed != nil && !partial.Is(probed) || end.Sub(start) < time.Second {
+	if probed != nil && !IsPartial(probed) || end.Sub(start) < time.Second {
 		return w, false, probed
 	}
 	scraped := start
@@ -61,7 +60,7 @@ func (q *Queries) History(ctx context.Context, now time.Time, d time.Duration) (
 		scraped = start.Add(d / probes)
 	}
 	older, err := q.olderRows(ctx, w.Self, start, scraped, end)
-	if err != nil && !partial.Is(err) {
+	if err != nil && !IsPartial(err) {
 		return w, false, err
 	}
 	if warning := cmp.Or(err, probed); warning != nil {
@@ -128,7 +127,7 @@ func (q *Queries) recordedSince(ctx context.Context, self mesh.ClusterName, star
 }
 
 // olderRows returns what the proxies of self counted from start to end. Prometheus had data at the time scraped.
-// The rows are valid with a [partial.Error].
+// The rows are valid with a [PartialError].
 func (q *Queries) olderRows(ctx context.Context, self mesh.ClusterName, start, scraped, end time.Time) ([]*Row, error) {
 	vectors, warnings := make([]promql.Vector, len(historyMetrics)), make([]error, len(historyMetrics))
 	var group errgroup.Group
@@ -142,7 +141,7 @@ func (q *Queries) olderRows(ctx context.Context, self mesh.ClusterName, start, s
 			expression := fmt.Sprintf("max by (%[1]s) (sum by (%[1]s,job,%[2]s) (%[3]s)) > 0", by, clusterLabel, increase)
 			value, err := q.Older.Instant(ctx, expression, end)
 			vectors[i], _ = value.(promql.Vector)
-			if partial.Is(err) {
+			if IsPartial(err) {
 				warnings[i], err = err, nil
 			}
 			return err

@@ -8,7 +8,7 @@ import (
 	"testing"
 	"time"
 
-	"isthmus.dev/isthmus/internal/promtest"
+	"isthmus.dev/isthmus/test/kit/promtest"
 )
 
 // The window is the minutes 20 to 40. Each series has a sample every 10 minutes, or none where it has _.

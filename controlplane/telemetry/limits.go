@@ -1,6 +1,6 @@
 package telemetry
 
-import "isthmus.dev/isthmus/internal/limits"
+import "isthmus.dev/isthmus/mesh/limits"
 
 // Limits returns the series that each cluster has caused. A ring whose memory is used up first has room for fewer.
 func (s *Store) Limits() (readings []limits.Reading) {

@@ -7,7 +7,6 @@ import (
 	"github.com/prometheus/common/model"
 	"github.com/prometheus/prometheus/model/labels"
 
-	"isthmus.dev/isthmus/controlplane/telemetry/internal/edgeview"
 	"isthmus.dev/isthmus/mesh/traffic"
 )
 
@@ -71,7 +70,7 @@ func (s *Store) match(ctx context.Context, matchers []*labels.Matcher, yield fun
 	}
 	of, series := make([]traffic.Label, 0, 32), traffic.Series{}
 	other := func(m *labels.Matcher) bool { return !m.Matches(series.Plain(m.Name)) }
-	edges, self := edgeview.Selected(ctx), s.self()
+	edges, self := HasEdgeView(ctx), s.self()
 	servers := slices.ContainsFunc(first, func(m *labels.Matcher) bool { return m.Name == "reporter" && !m.Matches(traffic.Source.String()) })
 	return s.each(func(row *found) error {
 		of = of[:0]
@@ -84,7 +83,7 @@ func (s *Store) match(ctx context.Context, matchers []*labels.Matcher, yield fun
 				of = append(of, traffic.Label{Name: clusterLabel, Value: string(row.ident.from.Value())})
 				if m.of != ofLosses {
 					series = row.ident.series()
-					if edges && !edgeview.Apply(&series, row.ident.from.Value(), self, servers) || slices.ContainsFunc(first, other) {
+					if edges && !ApplyEdgeView(&series, row.ident.from.Value(), self, servers) || slices.ContainsFunc(first, other) {
 						break // most rows are of no interest to most questions, and to make all labels takes longer than all else
 					}
 					of = series.AppendLabels(of)

@@ -4,7 +4,7 @@ import (
 	"slices"
 	"strconv"
 
-	"isthmus.dev/isthmus/internal/denial"
+	"isthmus.dev/isthmus/mesh/denial"
 	"isthmus.dev/isthmus/mesh/traffic"
 )
 

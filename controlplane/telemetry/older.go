@@ -11,12 +11,10 @@ import (
 	"github.com/prometheus/prometheus/promql"
 	"github.com/prometheus/prometheus/promql/parser"
 	"github.com/prometheus/prometheus/util/annotations"
-
-	"isthmus.dev/isthmus/controlplane/telemetry/internal/partial"
 )
 
 // Older answers about what the store has forgotten, or never had: a Prometheus.
-// Instant and Range return a result together with a [partial.Error] if the result may lack data.
+// Instant and Range return a result together with a [PartialError] if the result may lack data.
 type Older interface {
 	// Instant evaluates an expression at one time.
 	Instant(ctx context.Context, expression string, at time.Time) (parser.Value, error)
@@ -90,7 +88,7 @@ func missing(err error) annotations.Annotations {
 	switch {
 	case err == nil:
 		return nil
-	case partial.Is(err):
+	case IsPartial(err):
 		return annotations.New().Add(err)
 	}
 	return annotations.New().Add(Missing(err))

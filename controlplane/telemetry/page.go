@@ -14,7 +14,7 @@ import (
 	"github.com/prometheus/prometheus/model/labels"
 	"github.com/prometheus/prometheus/model/value"
 
-	"isthmus.dev/isthmus/internal/soakbuild"
+	"isthmus.dev/isthmus/internal/version"
 )
 
 // Job is the label job of what the control plane says of itself; the label instance is its cluster. A Prometheus that scrapes
@@ -114,7 +114,7 @@ func (p *page) change(l *line, at int64, v float64) {
 // forget drops what is older than an hour, or than there is room for: a tenth more than it has to, for all lines are gone through.
 func (p *page) forget() {
 	last := p.at[len(p.at)-1]
-	history := int64(soakbuild.Period(history*step) / step)
+	history := int64(version.SoakPeriod(history*step) / step)
 	keep := last - history
 	if p.kept > maxChanges {
 		keep = p.at[min(len(p.at)/10+1, len(p.at)-1)]

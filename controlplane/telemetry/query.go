@@ -12,7 +12,6 @@ import (
 	"github.com/prometheus/prometheus/storage"
 	"github.com/prometheus/prometheus/util/annotations"
 
-	"isthmus.dev/isthmus/controlplane/telemetry/internal/partial"
 	"isthmus.dev/isthmus/internal/promparse"
 )
 
@@ -51,7 +50,7 @@ func (q *Queries) Instant(ctx context.Context, now time.Time, expression string,
 	if q.reach(now, expression, at, at, 0) > 0 {
 		value, err := q.Older.Instant(ctx, expression, at)
 		warnings = missing(err)
-		if vector, ok := value.(promql.Vector); (err == nil || partial.Is(err)) && (!ok || len(vector) > 0) {
+		if vector, ok := value.(promql.Vector); (err == nil || IsPartial(err)) && (!ok || len(vector) > 0) {
 			return &promql.Result{Value: value, Warnings: warnings}, nil
 		}
 	}

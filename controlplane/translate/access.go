@@ -18,10 +18,10 @@ import (
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/types/known/anypb"
 
-	"isthmus.dev/isthmus/controlplane/internal/policysummary"
-	"isthmus.dev/isthmus/internal/envoyfilter"
 	"isthmus.dev/isthmus/mesh"
 	"isthmus.dev/isthmus/rule"
+	"isthmus.dev/isthmus/rule/admission"
+	"isthmus.dev/isthmus/rule/envoyfilter"
 )
 
 // effects are what policies do to calls, in the order in which they are asked, each with its filter. The lists of exports are
@@ -306,7 +306,7 @@ func (v *view) identities(c *rule.Callers) []string {
 }
 
 func (v *view) identity(c *rule.Identity, wide bool) []string {
-	out := policysummary.Patterns(v.trust.Federation, mesh.TrustDomainOf(v.self, v.trust.Federation), c, wide)
+	out := admission.Patterns(v.trust.Federation, mesh.TrustDomainOf(v.self, v.trust.Federation), c, wide)
 	if v.istio != "" {
 		out = append(out, v.istioPatterns(c, wide, out)...)
 		slices.Sort(out)

@@ -7,8 +7,6 @@ import (
 	"strings"
 	"unique"
 
-	"isthmus.dev/isthmus/internal/boundary"
-	"isthmus.dev/isthmus/internal/requestchange"
 	"isthmus.dev/isthmus/mesh"
 	"isthmus.dev/isthmus/rule"
 )
@@ -45,7 +43,7 @@ type agreement struct {
 	// earlier are the owner's matches so far. Their requests reach no later route.
 	earlier map[unique.Handle[string]]bool
 	// limits are the host's boundaries. ownerExcludedBy names the one that excludes the owner, if any.
-	limits          boundary.List
+	limits          mesh.Boundaries
 	ownerExcludedBy string
 }
 
@@ -121,12 +119,12 @@ func (a *agreement) needed(r *Linked, withHeaders bool) (out []neededConsent) {
 }
 
 func (a *agreement) changeOf(r *rule.HTTP, to *rule.Target, withHeaders bool) requestChange {
-	headers, _ := requestchange.OfRoute(r.Route)
-	rewrite, _ := requestchange.OfAction(r.Other)
-	ofTarget, _ := requestchange.OfShare(to.Share)
+	headers, _ := rule.RequestChangeOfRoute(r.Route)
+	rewrite, _ := rule.RequestChangeOfAction(r.Other)
+	ofTarget, _ := rule.RequestChangeOfShare(to.Share)
 	if !withHeaders {
 		headers = nil
-		_, ofTarget = requestchange.HeadersOfShare(ofTarget)
+		_, ofTarget = rule.HeaderChangeOfShare(ofTarget)
 	}
 	service, _, _ := mesh.ParseHost(to.Host)
 	return requestChange{string(headers), string(rewrite), string(ofTarget), cmp.Or(to.Port, a.port.Number), service, ""}
@@ -180,15 +178,15 @@ func (a *agreement) matchesOf(cluster mesh.ClusterName) []exportedMatch {
 // skipChanges removes the route's request headers, and its rewrite if that is disputed. Headers never apply without their rewrite:
 // no recipient has agreed to them on the original path.
 func (r *Linked) skipChanges(objector mesh.ClusterName, rewrite bool) {
-	what, ofShare := "request headers", requestchange.HeadersOfShare
+	what, ofShare := "request headers", rule.HeaderChangeOfShare
 	if rewrite {
-		what, ofShare = "request headers and rewrite", requestchange.OfShare
+		what, ofShare = "request headers and rewrite", rule.RequestChangeOfShare
 	}
 	r.edit(func(plain *rule.HTTP) {
-		_, plain.Route = requestchange.OfRoute(plain.Route)
+		_, plain.Route = rule.RequestChangeOfRoute(plain.Route)
 		if rewrite {
-			_, plain.Other = requestchange.OfAction(plain.Other)
-			_, plain.Idempotent = requestchange.OfAction(plain.Idempotent)
+			_, plain.Other = rule.RequestChangeOfAction(plain.Other)
+			_, plain.Idempotent = rule.RequestChangeOfAction(plain.Idempotent)
 		}
 	}, func(to *rule.Target) { _, to.Share = ofShare(to.Share) })
 	r.skip(fmt.Sprintf("importing clusters skip the %s of this route: "+

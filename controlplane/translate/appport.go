@@ -17,12 +17,12 @@ import (
 	matcherv3 "github.com/envoyproxy/go-control-plane/envoy/type/matcher/v3"
 	"google.golang.org/protobuf/types/known/anypb"
 
-	"isthmus.dev/isthmus/internal/flowcontrol"
-	"isthmus.dev/isthmus/internal/ipstack"
-	"isthmus.dev/isthmus/internal/xdsname"
 	"isthmus.dev/isthmus/mesh"
+	"isthmus.dev/isthmus/mesh/ipstack"
 	"isthmus.dev/isthmus/rule"
 	"isthmus.dev/isthmus/rule/resilience"
+	"isthmus.dev/isthmus/xds/tuning"
+	"isthmus.dev/isthmus/xds/xdsname"
 )
 
 // appPort is a port of the sidecar's application. If Services disagree about its protocol, it serves each of them: ALPN
@@ -46,7 +46,7 @@ type appPort struct {
 	endpoint netip.AddrPort
 	// idle is the idle timeout that a DestinationRule sets for connections to the application; 0 if none does.
 	idle time.Duration
-	// clientProtocol and originalPath are those of [delivery.Settings].
+	// clientProtocol and originalPath are those of [Delivery].
 	clientProtocol, originalPath bool
 }
 
@@ -298,7 +298,7 @@ func appOptions(v httpVersions, settings rule.Protocols, idle time.Duration) map
 	if idle > 0 {
 		options.CommonHttpProtocolOptions.IdleTimeout = duration(idle)
 	}
-	v.set(options, &corev3.Http1ProtocolOptions{EnableTrailers: true, HeaderKeyFormat: headerCase(settings)}, flowcontrol.Application())
+	v.set(options, &corev3.Http1ProtocolOptions{EnableTrailers: true, HeaderKeyFormat: headerCase(settings)}, tuning.ApplicationHTTP2())
 	return map[string]*anypb.Any{resilience.HTTPOptions: pack(options)}
 }
 

@@ -3,10 +3,9 @@ package translate
 import (
 	"slices"
 
-	"isthmus.dev/isthmus/controlplane/internal/eligibility"
-	"isthmus.dev/isthmus/internal/boundary"
 	"isthmus.dev/isthmus/mesh"
 	"isthmus.dev/isthmus/rule"
+	"isthmus.dev/isthmus/rule/eligibility"
 )
 
 // Boundaries remove endpoints before they are ranked, so no failure, drain or spill-over can bring them back.
@@ -16,7 +15,7 @@ import (
 const anyZone = "*"
 
 // Boundaries returns those that apply to the clients in a zone. A name that reaches only this cluster has none.
-func (d Destination) Boundaries(zone string) boundary.List {
+func (d Destination) Boundaries(zone string) mesh.Boundaries {
 	if !d.Host.spansClusters() {
 		return nil
 	}
@@ -24,7 +23,7 @@ func (d Destination) Boundaries(zone string) boundary.List {
 }
 
 // boundaries returns those that apply to every port, subset and zone.
-func (h *Host) boundaries(rules rule.Effective) boundary.List {
+func (h *Host) boundaries(rules rule.Effective) mesh.Boundaries {
 	out := slices.Concat(h.inherited, rules.Boundaries(), h.clusterLocal())
 	if m := h.Localities.Boundaries; m != nil && m.All != nil {
 		out = append(out, m.All)
@@ -34,18 +33,18 @@ func (h *Host) boundaries(rules rule.Effective) boundary.List {
 
 // EdgeBoundaries returns the boundaries of a port for clients without a sidecar. Their namespace is unknown, so the
 // DestinationRules of the service's namespace and of the root namespaces apply.
-func (h *Host) EdgeBoundaries(port uint32) (out boundary.List) {
+func (h *Host) EdgeBoundaries(port uint32) (out mesh.Boundaries) {
 	for _, view := range []string{"", h.Service.Namespace} {
 		out = append(out, Destination{Host: h, Port: mesh.Port{Number: port}, Rules: h.For(view)}.Boundaries(anyZone)...)
 	}
 	return out
 }
 
-func (h *Host) ownClusterOnly(by string) boundary.List {
-	return boundary.List{{By: by, Clusters: []string{string(h.Self.Cluster)}}}
+func (h *Host) ownClusterOnly(by string) mesh.Boundaries {
+	return mesh.Boundaries{{By: by, Clusters: []string{string(h.Self.Cluster)}}}
 }
 
-func (h *Host) clusterLocal() boundary.List {
+func (h *Host) clusterLocal() mesh.Boundaries {
 	if local, _ := h.ClusterLocal(); local {
 		return h.ownClusterOnly("serviceSettings of MeshSettings")
 	}
@@ -54,7 +53,7 @@ func (h *Host) clusterLocal() boundary.List {
 
 // distribution returns the regions of localityLbSetting.distribute as a boundary. The mesh-wide setting exempts a host that
 // none of its regions exports.
-func (d Destination) distribution(zone string) boundary.List {
+func (d Destination) distribution(zone string) mesh.Boundaries {
 	h := d.Host
 	lb := d.Rules.Settings(d.Port.Number, subsetOf(d.Subset), h.Self.Cluster).Locality
 	meshWide := lb != nil && lb.Inherited
@@ -82,11 +81,11 @@ func (d Destination) distribution(zone string) boundary.List {
 	if len(regions) == 0 || slices.Contains(regions, "") || meshWide && !slices.ContainsFunc(h.Exporters, exports) {
 		return nil
 	}
-	return boundary.List{{By: "localityLbSetting.distribute of " + lb.Object.String(), Regions: regions}}
+	return mesh.Boundaries{{By: "localityLbSetting.distribute of " + lb.Object.String(), Regions: regions}}
 }
 
 // boundariesFor returns the boundaries that a route of h passes on to a backend or a mirror.
-func (h *Host) boundariesFor(r *Resolved, rules rule.Effective) boundary.List {
+func (h *Host) boundariesFor(r *Resolved, rules rule.Effective) mesh.Boundaries {
 	out := rules.Boundaries()
 	if _, listed := r.Host.ClusterLocal(); !listed {
 		out = append(out, h.clusterLocal()...)
@@ -95,7 +94,7 @@ func (h *Host) boundariesFor(r *Resolved, rules rule.Effective) boundary.List {
 	asked := rules.Producer == "" && r.Target.Host == r.Host.Name
 	if m := h.Localities.Boundaries; m != nil && len(m.Clusters) > 0 && h.Global && r.Host.ClusterSet && !asked {
 		clusters := append([]string{string(h.Self.Cluster)}, m.Clusters...)
-		out = append(out, &boundary.Boundary{By: "meshClusters of MeshSettings", Clusters: clusters})
+		out = append(out, &mesh.Boundary{By: "meshClusters of MeshSettings", Clusters: clusters})
 	}
 	if to := r.Host; to.NotGlobal && to.hasPods() && r.Target.Host == to.Service.LocalHost() { // in the owner's route
 		out = append(out, h.ownClusterOnly(mesh.AnnotationGlobal+" of Service "+to.Service.String())...)
@@ -103,7 +102,7 @@ func (h *Host) boundariesFor(r *Resolved, rules rule.Effective) boundary.List {
 	return out
 }
 
-func (e *Exporter) outside(l boundary.List) bool {
+func (e *Exporter) outside(l mesh.Boundaries) bool {
 	return l.Excludes(string(e.Cluster), e.Region) != ""
 }
 

@@ -11,10 +11,10 @@ import (
 	endpointv3 "github.com/envoyproxy/go-control-plane/envoy/config/endpoint/v3"
 	tlsv3 "github.com/envoyproxy/go-control-plane/envoy/extensions/transport_sockets/tls/v3"
 
-	"isthmus.dev/isthmus/controlplane/internal/istiopeers"
-	"isthmus.dev/isthmus/internal/ipstack"
 	"isthmus.dev/isthmus/mesh"
+	"isthmus.dev/isthmus/mesh/ipstack"
 	"isthmus.dev/isthmus/rule"
+	"isthmus.dev/isthmus/rule/admission"
 	"isthmus.dev/isthmus/xds"
 )
 
@@ -33,7 +33,7 @@ var (
 func isBridged() *predicate { return bothHold(offers("'"+alpnIstio), offers("'"+alpnMesh)) }
 
 // bridgeTo names the resources and the transport socket for Istio's gateway in a cluster.
-func bridgeTo(c mesh.ClusterName) mesh.ClusterName { return c + istiopeers.BridgeSuffix }
+func bridgeTo(c mesh.ClusterName) mesh.ClusterName { return c + admission.BridgeSuffix }
 
 // bridgedClusters returns the other clusters of istioGateways, sorted.
 func bridgedClusters(t *mesh.Trust) []string {

@@ -13,8 +13,8 @@ import (
 
 	"isthmus.dev/isthmus/controlplane/allocate"
 	"isthmus.dev/isthmus/controlplane/translate"
-	"isthmus.dev/isthmus/internal/issuer"
 	"isthmus.dev/isthmus/mesh"
+	"isthmus.dev/isthmus/test/kit/fakes"
 	"isthmus.dev/isthmus/xds"
 )
 
@@ -261,11 +261,11 @@ func bothPaths(t *testing.T, routes string, policies func(namespace string) stri
 
 func TestCORSPrecedesPolicies(t *testing.T) {
 	parallel(t)
-	signer := issuer.New(t, "a")
+	signer := fakes.NewIssuer(t, "a")
 	token := "Authorization: Bearer " + signer.Token(map[string]any{"iss": "login", "sub": "ann"})
 	paths := bothPaths(t, "{match: [{uri: {prefix: /fault}}], fault: {abort: {httpStatus: 500, percentage: {value: 100}}}, "+corsPolicy+", "+toReviews+"}, {"+corsPolicy+", "+toReviews+"}",
 		func(namespace string) string {
-			return security("RequestAuthentication", namespace, "jwt", fmt.Sprintf("{jwtRules: [{issuer: login, jwks: '%s'}]}", issuer.Keys(signer))) +
+			return security("RequestAuthentication", namespace, "jwt", fmt.Sprintf("{jwtRules: [{issuer: login, jwks: '%s'}]}", fakes.IssuerKeys(signer))) +
 				security("AuthorizationPolicy", namespace, "users", "{rules: [{from: [{source: {requestPrincipals: ['*']}}]}]}") +
 				security("AuthorizationPolicy", namespace, "ask", "{action: CUSTOM, provider: {name: authz}, rules: [{to: [{operation: {paths: [/ask]}}]}]}") +
 				"\n---\n{apiVersion: isthmus.dev/v1alpha1, kind: RateLimit, metadata: {name: few, namespace: " + namespace + "}, spec: {limits: [{requests: 1, unit: DAY, match: {paths: [/few]}}]}}\n"
@@ -295,9 +295,9 @@ func TestCORSPrecedesPolicies(t *testing.T) {
 
 func TestCORSOfRouteSelectedByClaim(t *testing.T) {
 	parallel(t)
-	l, port, signer := newLab(t), freePort(t), issuer.New(t, "a")
+	l, port, signer := newLab(t), freePort(t), fakes.NewIssuer(t, "a")
 	l.gatewayFor(l.cluster("east", l.podIP(1)), plainSite(port, "{match: [{headers: {'@request.auth.claims.sub': {exact: ann}}}], "+corsPolicy+", "+toReviews+"}")+
-		security("RequestAuthentication", mesh.SystemNamespace, "jwt", fmt.Sprintf("{jwtRules: [{issuer: login, jwks: '%s'}]}", issuer.Keys(signer))), echoHeaders)
+		security("RequestAuthentication", mesh.SystemNamespace, "jwt", fmt.Sprintf("{jwtRules: [{issuer: login, jwks: '%s'}]}", fakes.IssuerKeys(signer))), echoHeaders)
 	response := rawRequest(t, loopback(port), requestText("GET /", "a", "Origin: "+pageOrigin, "Authorization: Bearer "+signer.Token(map[string]any{"iss": "login", "sub": "ann"})))
 	if got := response.Header.Get("Access-Control-Allow-Origin"); response.StatusCode != 200 || got != pageOrigin {
 		t.Errorf("status %d and allowed origin %q, want 200 and %s", response.StatusCode, got, pageOrigin)

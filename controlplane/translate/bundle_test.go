@@ -5,7 +5,7 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
-	"isthmus.dev/isthmus/api/workload"
+	"isthmus.dev/isthmus/api/workloadpb"
 	"isthmus.dev/isthmus/mesh"
 	"isthmus.dev/isthmus/xds"
 )
@@ -19,13 +19,13 @@ func TestBundle(t *testing.T) {
 		t.Errorf("without a root there is %v", r)
 	}
 	trust.RootCertificates = [][]byte{[]byte("old root"), []byte("new root")}
-	bundle := func() (string, *workload.Bundle) {
+	bundle := func() (string, *workloadpb.Bundle) {
 		t.Helper()
 		list := Common(trust)[xds.BundleType]
 		if len(list) != 1 || list[0].Name != string(fed) {
 			t.Fatalf("got %v, want one resource of the federation's name", list)
 		}
-		var b workload.Bundle
+		var b workloadpb.Bundle
 		if err := list[0].Body.UnmarshalTo(&b); err != nil {
 			t.Fatal(err)
 		}

@@ -16,12 +16,12 @@ import (
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/types/known/anypb"
 
-	"isthmus.dev/isthmus/internal/byhost"
-	"isthmus.dev/isthmus/internal/flowcontrol"
 	"isthmus.dev/isthmus/mesh"
 	"isthmus.dev/isthmus/rule"
 	"isthmus.dev/isthmus/rule/resilience"
 	"isthmus.dev/isthmus/xds"
+	"isthmus.dev/isthmus/xds/hostload"
+	"isthmus.dev/isthmus/xds/tuning"
 )
 
 // With routeByHost, the agent hands a connection to the listener of the host that it names. No resource here names a host.
@@ -38,7 +38,7 @@ const addressLife = 10 * time.Second
 const reconnectWait = time.Hour
 
 // ByHostFacts returns what agents must know to find the host by name, possibly with repetitions.
-func (h *Host) ByHostFacts() (out []byhost.Fact) {
+func (h *Host) ByHostFacts() (out []hostload.Fact) {
 	if !h.Self.Protocols.RouteByHost {
 		return nil
 	}
@@ -52,35 +52,35 @@ func (h *Host) ByHostFacts() (out []byhost.Fact) {
 		direct = direct && definition.keepsAddress()
 		for _, p := range definition.Ports {
 			if p.Protocol.IsHTTP() {
-				out = append(out, byhost.Fact{Kind: byhost.HTTPPort, Port: p.Number})
+				out = append(out, hostload.Fact{Kind: hostload.HTTPPort, Port: p.Number})
 			}
 			if !p.CarriesHTTP() && !p.TLS || p.Detect && definition.Outside != nil && len(definition.Outside.Ranges) > 0 {
-				out = append(out, byhost.Fact{Kind: byhost.RawPort, Port: p.Number})
+				out = append(out, hostload.Fact{Kind: hostload.RawPort, Port: p.Number})
 			}
 			switch {
 			case h.RoutesOnly:
-				out = append(out, byhost.Fact{Kind: byhost.Routed, Name: string(h.Name), Port: p.Number})
+				out = append(out, hostload.Fact{Kind: hostload.Routed, Name: string(h.Name), Port: p.Number})
 			case h.Outside == nil && p.CarriesHTTP():
-				out = append(out, byhost.Fact{Kind: byhost.Domain, Name: domain, Port: p.Number})
+				out = append(out, hostload.Fact{Kind: hostload.Domain, Name: domain, Port: p.Number})
 			case h.Outside != nil && p.TLS:
-				out = append(out, byhost.Fact{Kind: byhost.TLSPort, Port: p.Number})
+				out = append(out, hostload.Fact{Kind: hostload.TLSPort, Port: p.Number})
 			}
 		}
 	}
 	if direct {
-		out = append(out, byhost.Fact{Kind: byhost.Direct, Name: string(h.Name)})
+		out = append(out, hostload.Fact{Kind: hostload.Direct, Name: string(h.Name)})
 	}
 	return out
 }
 
 // rawPodPorts returns the ports at which clients can send a headless Service's pods anything but HTTP and TLS.
-func (h *Host) rawPodPorts() (out []byhost.Fact) {
+func (h *Host) rawPodPorts() (out []hostload.Fact) {
 	if h.ClusterSet || len(h.Exporters) == 0 || h.Exporters[0].Local == nil || !h.Exporters[0].Local.Headless {
 		return nil
 	}
 	for _, p := range h.Ports {
 		if !p.Protocol.IsHTTP() && !p.TLS {
-			out = append(out, byhost.Fact{Kind: byhost.RawPort, Port: cmp.Or(p.TargetPort, p.Number)})
+			out = append(out, hostload.Fact{Kind: hostload.RawPort, Port: cmp.Or(p.TargetPort, p.Number)})
 		}
 	}
 	return out
@@ -111,7 +111,7 @@ func notLinkLocal(f families) *predicate { return negated(within(nil, f.linkLoca
 func transparentManager(stat, routes string) *hcmv3.HttpConnectionManager {
 	settings := rule.Protocols{PreserveHeaderCase: true, NoCodeStats: true}
 	m := connectionManager(stat, routes, rule.Paths{}, settings)
-	m.NormalizePath, m.GenerateRequestId, m.Http2ProtocolOptions = no(), no(), flowcontrol.OwnApplication()
+	m.NormalizePath, m.GenerateRequestId, m.Http2ProtocolOptions = no(), no(), tuning.OwnApplicationHTTP2()
 	m.HttpFilters = []*hcmv3.HttpFilter{httpFilter(routerFilter, router(settings))}
 	m.CommonHttpProtocolOptions.MaxConnectionDuration, m.Http1SafeMaxConnectionDuration = duration(addressLife), true
 	m.DrainTimeout = duration(reconnectWait)
@@ -124,8 +124,8 @@ func splitterListener(closed bool) *listenerv3.Listener {
 	m.RouteSpecifier = &hcmv3.HttpConnectionManager_RouteConfig{RouteConfig: &routev3.RouteConfiguration{
 		ValidateClusters: no(),
 		VirtualHosts: []*routev3.VirtualHost{{
-			Name: byhost.Splitter, Domains: []string{"*"},
-			Routes: []*routev3.Route{untimedRoute(rule.AnyPath(), byhost.Splitter)},
+			Name: hostload.Splitter, Domains: []string{"*"},
+			Routes: []*routev3.Route{untimedRoute(rule.AnyPath(), hostload.Splitter)},
 		}},
 	}}
 	if closed { // Istio's status for an unknown host
@@ -133,15 +133,15 @@ func splitterListener(closed bool) *listenerv3.Listener {
 		refused.GetResponseFlagFilter().Flags = []string{"UC", "UF"}
 		m.LocalReplyConfig = &hcmv3.LocalReplyConfig{Mappers: []*hcmv3.ResponseMapper{{Filter: refused, StatusCode: u32(502)}}}
 	}
-	l := &listenerv3.Listener{DefaultFilterChain: &listenerv3.FilterChain{Name: byhost.Splitter, Filters: managed(m)}}
-	fromAgent(l, byhost.Splitter, byhost.Socket).UseOriginalDst = nil
+	l := &listenerv3.Listener{DefaultFilterChain: &listenerv3.FilterChain{Name: hostload.Splitter, Filters: managed(m)}}
+	fromAgent(l, hostload.Splitter, hostload.Socket).UseOriginalDst = nil
 	return l
 }
 
 // splitterCluster has one connection pool for each client connection and Host: Envoy's key of a pool includes the PROXY header
 // and the SNI, even without TLS. The agent recognizes these connections by the header's version.
 func splitterCluster() *clusterv3.Cluster {
-	c := agentCluster(byhost.Splitter, splitterStat, corev3.ProxyProtocolConfig_V2)
+	c := agentCluster(hostload.Splitter, splitterStat, corev3.ProxyProtocolConfig_V2)
 	options := clientsProtocol()
 	options.UpstreamHttpProtocolOptions = &corev3.UpstreamHttpProtocolOptions{AutoSni: true}
 	c.TypedExtensionProtocolOptions = map[string]*anypb.Any{string(proto.MessageName(options)): pack(options)}
@@ -157,7 +157,7 @@ func clientsProtocol() *httpv3.HttpProtocolOptions {
 		},
 		UpstreamProtocolOptions: &httpv3.HttpProtocolOptions_UseDownstreamProtocolConfig{
 			UseDownstreamProtocolConfig: &httpv3.HttpProtocolOptions_UseDownstreamHttpConfig{
-				HttpProtocolOptions: http1, Http2ProtocolOptions: flowcontrol.Application(),
+				HttpProtocolOptions: http1, Http2ProtocolOptions: tuning.ApplicationHTTP2(),
 			},
 		},
 	}

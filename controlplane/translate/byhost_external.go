@@ -13,20 +13,20 @@ import (
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/types/known/anypb"
 
-	"isthmus.dev/isthmus/internal/byhost"
 	"isthmus.dev/isthmus/mesh"
 	"isthmus.dev/isthmus/mesh/traffic"
 	"isthmus.dev/isthmus/rule"
 	"isthmus.dev/isthmus/xds"
+	"isthmus.dev/isthmus/xds/hostload"
 )
 
 // With routeByHost, Envoy passes HTTP for external names through by itself. The chains here need the HTTP inspector, so they
-// match only in the agent's copies of the catch-all listener (proxy/internal/inspect).
+// match only in the agent's copies of the catch-all listener (proxy/ondemand).
 
 const (
 	// externalCluster and proxyCluster keep the client's address. The latter also keeps an absolute URL, for a forward proxy.
-	externalCluster = byhost.Routes + "_external"
-	proxyCluster    = byhost.Routes + "_proxy"
+	externalCluster = hostload.Routes + "_external"
+	proxyCluster    = hostload.Routes + "_proxy"
 	// absoluteHeader marks a request with an absolute URL, the only kind for which Envoy's HTTP/1 codec sets a scheme.
 	absoluteHeader = ownHeaders + "absolute"
 )
@@ -36,19 +36,19 @@ const (
 func addExternalHTTP(out Resources, catchAll *listenerv3.Listener, f families) {
 	list := catchAll.FilterChainMatcher.GetMatcherList()
 	for _, protocol := range []string{"http/1.1", "h2c"} {
-		name := byhost.Routes + "|" + protocol
+		name := hostload.Routes + "|" + protocol
 		chain := &listenerv3.FilterChain{Name: name, Filters: managed(externalManager(protocol))}
 		catchAll.FilterChains = append(catchAll.FilterChains, chain)
 		detected := bothHold(offers("'"+protocol+"'"), negated(isTLS()))
 		list.Matchers = append(list.Matchers, when(bothHold(detected, notLinkLocal(f)), take(name)))
 	}
-	out.add(xds.RouteType, byhost.Routes, externalRoutes())
+	out.add(xds.RouteType, hostload.Routes, externalRoutes())
 	out.add(xds.ClusterType, externalCluster, externalHTTPCluster(externalCluster))
 	out.add(xds.ClusterType, proxyCluster, externalHTTPCluster(proxyCluster))
 }
 
 func externalManager(protocol string) *hcmv3.HttpConnectionManager {
-	m := transparentManager(splitterStat, byhost.Routes)
+	m := transparentManager(splitterStat, hostload.Routes)
 	for _, upgrade := range []string{"spdy/3.1", "tcp"} { // of kubectl and Docker; Envoy has no wildcard
 		m.UpgradeConfigs = append(m.UpgradeConfigs, &hcmv3.HttpConnectionManager_UpgradeConfig{UpgradeType: upgrade})
 	}
@@ -61,7 +61,7 @@ func externalManager(protocol string) *hcmv3.HttpConnectionManager {
 		ExtensionFilter: &accesslogv3.ExtensionFilter{
 			Name: "envoy.access_loggers.extension_filters.cel",
 			ConfigType: &accesslogv3.ExtensionFilter_TypedConfig{
-				TypedConfig: pack(&celv3.ExpressionFilter{Expression: "xds.route_name != '" + byhost.Splitter + "'"}),
+				TypedConfig: pack(&celv3.ExpressionFilter{Expression: "xds.route_name != '" + hostload.Splitter + "'"}),
 			},
 		},
 	}}
@@ -84,8 +84,8 @@ func externalRoutes() *routev3.RouteConfiguration {
 		return match
 	}
 	toAgent := func(match *routev3.RouteMatch) *routev3.Route {
-		route := untimedRoute(match, byhost.Splitter)
-		route.Name = byhost.Splitter
+		route := untimedRoute(match, hostload.Splitter)
+		route.Name = hostload.Splitter
 		return route
 	}
 	tunnel := untimedRoute(rule.Connect(), externalCluster)
@@ -96,7 +96,7 @@ func externalRoutes() *routev3.RouteConfiguration {
 	short := having(&routev3.HeaderMatcher{
 		Name: ":authority", InvertMatch: true, HeaderMatchSpecifier: &routev3.HeaderMatcher_StringMatch{StringMatch: dot},
 	})
-	return &routev3.RouteConfiguration{Name: byhost.Routes, IgnorePortInHostMatching: true, VirtualHosts: []*routev3.VirtualHost{
+	return &routev3.RouteConfiguration{Name: hostload.Routes, IgnorePortInHostMatching: true, VirtualHosts: []*routev3.VirtualHost{
 		{Name: "hosts", Domains: []string{"*.svc"}, Routes: []*routev3.Route{tunnel, absolute, toAgent(rule.AnyPath())}},
 		{
 			Name: "external", Domains: []string{"*"},

@@ -20,12 +20,12 @@ import (
 	"isthmus.dev/isthmus/controlplane/allocate"
 	"isthmus.dev/isthmus/controlplane/translate/build"
 	"isthmus.dev/isthmus/controlplane/world"
-	"isthmus.dev/isthmus/internal/golden"
-	"isthmus.dev/isthmus/internal/xdsname"
 	"isthmus.dev/isthmus/mesh"
 	"isthmus.dev/isthmus/mesh/traffic"
 	"isthmus.dev/isthmus/rule"
+	"isthmus.dev/isthmus/test/kit/golden"
 	"isthmus.dev/isthmus/xds"
+	"isthmus.dev/isthmus/xds/xdsname"
 )
 
 // scenario is the part of a test case that is not in the registry.

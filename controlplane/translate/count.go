@@ -13,9 +13,9 @@ import (
 	typev3 "github.com/envoyproxy/go-control-plane/envoy/type/v3"
 	"google.golang.org/protobuf/types/known/wrapperspb"
 
-	"isthmus.dev/isthmus/internal/xdsname"
 	"isthmus.dev/isthmus/mesh"
 	"isthmus.dev/isthmus/mesh/traffic"
+	"isthmus.dev/isthmus/xds/xdsname"
 )
 
 // What Envoy counts of calls, by its access logger that writes statistics. Names and tags are those of package mesh/traffic, which

@@ -23,11 +23,11 @@ import (
 
 	"isthmus.dev/isthmus/controlplane/allocate"
 	. "isthmus.dev/isthmus/controlplane/translate"
-	"isthmus.dev/isthmus/internal/xdsname"
 	"isthmus.dev/isthmus/mesh"
 	"isthmus.dev/isthmus/mesh/traffic"
-	"isthmus.dev/isthmus/proxy/entry"
-	"isthmus.dev/isthmus/proxy/metrics"
+	"isthmus.dev/isthmus/proxy/telemetry/metrics"
+	"isthmus.dev/isthmus/xds/accesslog"
+	"isthmus.dev/isthmus/xds/xdsname"
 )
 
 // counts are what the Envoys of a lab say of calls, as their agents read it.
@@ -36,7 +36,7 @@ type counts struct {
 	all map[traffic.Series]*traffic.Counts
 	bad []string // what is none of ours, or no delta
 	// entries are single calls that they were asked to tell of.
-	entries []*entry.Entry
+	entries []*accesslog.Entry
 	// spans are those of calls, by the workloads that tell them.
 	spans []traffic.Span
 	// long, if set, counts every entry about a connection as that of a long one.

@@ -10,8 +10,8 @@ import (
 
 	"isthmus.dev/isthmus/controlplane/allocate"
 	"isthmus.dev/isthmus/controlplane/translate"
-	"isthmus.dev/isthmus/internal/issuer"
 	"isthmus.dev/isthmus/mesh"
+	"isthmus.dev/isthmus/test/kit/fakes"
 	"isthmus.dev/isthmus/xds"
 )
 
@@ -124,9 +124,9 @@ func TestB3Headers(t *testing.T) {
 
 func TestGatewayRoutesByCopiedClaim(t *testing.T) {
 	parallel(t)
-	l, port, club := newLab(t), freePort(t), issuer.New(t, "a")
+	l, port, club := newLab(t), freePort(t), fakes.NewIssuer(t, "a")
 	l.gatewayFor(l.cluster("east", l.podIP(1)), security("RequestAuthentication", mesh.SystemNamespace, "club",
-		fmt.Sprintf("{jwtRules: [{issuer: club, jwks: '%s', outputClaimToHeaders: [{header: x-tier, claim: tier}]}]}", issuer.Keys(club)))+
+		fmt.Sprintf("{jwtRules: [{issuer: club, jwks: '%s', outputClaimToHeaders: [{header: x-tier, claim: tier}]}]}", fakes.IssuerKeys(club)))+
 		plainSite(port, "{match: [{headers: {x-tier: {exact: gold}}}, {method: {exact: OPTIONS}}], "+toReviews+"}"), echoHeaders)
 	const invalid = "authorization: Bearer stale"
 	for _, c := range []struct {

@@ -6,13 +6,13 @@ import (
 	statsv3 "github.com/envoyproxy/go-control-plane/envoy/extensions/access_loggers/stats/v3"
 	typev3 "github.com/envoyproxy/go-control-plane/envoy/type/v3"
 
-	"isthmus.dev/isthmus/internal/denial"
 	"isthmus.dev/isthmus/mesh"
+	"isthmus.dev/isthmus/mesh/denial"
 	"isthmus.dev/isthmus/mesh/traffic"
 )
 
 // Denials have access loggers of their own, so that allowed calls format no further tag. The agent decodes the tags, see
-// package proxy/internal/denials.
+// package proxy/telemetry/metrics.
 
 // mostDenials limits the tag combinations of denials. They have their own limit, because unauthenticated clients can vary them.
 const mostDenials = 1000

@@ -14,11 +14,11 @@ import (
 	networkv3 "github.com/envoyproxy/go-control-plane/envoy/extensions/matching/common_inputs/network/v3"
 	"google.golang.org/protobuf/proto"
 
-	"isthmus.dev/isthmus/controlplane/internal/edgeproxy"
-	"isthmus.dev/isthmus/internal/envoyfilter"
 	"isthmus.dev/isthmus/mesh"
 	"isthmus.dev/isthmus/mesh/traffic"
 	"isthmus.dev/isthmus/rule"
+	"isthmus.dev/isthmus/rule/admission"
+	"isthmus.dev/isthmus/rule/envoyfilter"
 	"isthmus.dev/isthmus/xds"
 )
 
@@ -79,7 +79,7 @@ func (in *inbound) inspects(p *appPort) bool {
 // nor the sidecars of a headless Service's clients detect HTTP.
 func (p *appPort) hidesTokens(g rule.Guard) bool {
 	return len(g.Issuers()) > 0 && slices.ContainsFunc(p.detected, func(s *mesh.Service) bool {
-		return s.Headless || s.Export != nil && edgeproxy.Admitted(s.Export, edgeproxy.Denied(g, p.number))
+		return s.Headless || s.Export != nil && admission.EdgeAdmitted(s.Export, admission.EdgeDenied(g, p.number))
 	})
 }
 

@@ -15,8 +15,8 @@ import (
 
 	"isthmus.dev/isthmus/controlplane/allocate"
 	"isthmus.dev/isthmus/controlplane/translate"
-	"isthmus.dev/isthmus/internal/issuer"
 	"isthmus.dev/isthmus/mesh"
+	"isthmus.dev/isthmus/test/kit/fakes"
 )
 
 const undeclaredPort = 80
@@ -166,7 +166,7 @@ func TestLateRequestsDoNotEscapeJWTValidation(t *testing.T) {
 	parallel(t)
 	l := newLab(t)
 	east := l.undeclared("east", permissive+security("RequestAuthentication", "shop", "jwt",
-		fmt.Sprintf("{jwtRules: [{issuer: login, jwks: '%s', outputClaimToHeaders: [{header: x-user, claim: sub}]}]}", issuer.Keys(issuer.New(t, "a")))), l.podIP(1))
+		fmt.Sprintf("{jwtRules: [{issuer: login, jwks: '%s', outputClaimToHeaders: [{header: x-user, claim: sub}]}]}", fakes.IssuerKeys(fakes.NewIssuer(t, "a")))), l.podIP(1))
 	l.server(east, 0)
 	pod, service := fmt.Sprintf("%s:%d", l.podIP(1), detectPort), l.client(east)[translate.RouteName(reviews.LocalHost(), undeclaredPort)]
 	// late returns a connection on which the first proxy has stopped waiting.
@@ -204,7 +204,7 @@ func TestLateRequestsDoNotEscapeJWTValidation(t *testing.T) {
 func TestJWTRuleWithoutHeadersLeavesOtherProtocolsAlone(t *testing.T) {
 	const greeting, unauthorized = "hello from east-0", "HTTP/1.1 401 Unauthorized"
 	jwt := security("RequestAuthentication", "shop", "jwt",
-		fmt.Sprintf("{jwtRules: [{issuer: login, jwks: '%s'}]}", issuer.Keys(issuer.New(t, "a"))))
+		fmt.Sprintf("{jwtRules: [{issuer: login, jwks: '%s'}]}", fakes.IssuerKeys(fakes.NewIssuer(t, "a"))))
 	policy := func(spec string) string { return security("AuthorizationPolicy", "shop", "token", spec) }
 	for name, c := range map[string]struct {
 		policy, want       string

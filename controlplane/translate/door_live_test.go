@@ -13,8 +13,8 @@ import (
 	"time"
 
 	. "isthmus.dev/isthmus/controlplane/translate"
-	"isthmus.dev/isthmus/internal/issuer"
 	"isthmus.dev/isthmus/mesh"
+	"isthmus.dev/isthmus/test/kit/fakes"
 )
 
 // fixed is a cluster of one server.
@@ -108,13 +108,13 @@ func TestDoor(t *testing.T) {
 		}
 	}))
 	defer asked.Close()
-	bank, thief := issuer.New(t, "a"), issuer.New(t, "a")
+	bank, thief := fakes.NewIssuer(t, "a"), fakes.NewIssuer(t, "a")
 	east, web, passing := l.cluster("east", l.podIP(1)), freePort(t), freePort(t)
 	authz := mesh.ServiceName{Namespace: "shop", Name: "authz"}
 	east.Config.Services[authz] = &mesh.Service{Name: authz, Ports: []mesh.Port{{Name: "http", Number: 80, Protocol: mesh.HTTP}}}
 	gateway := "selector: {matchLabels: {istio: ingressgateway}}, "
 	policies := fmt.Sprintf(doorRules, web, passing) +
-		security("RequestAuthentication", "isthmus-system", "bank", fmt.Sprintf("{%sjwtRules: [{issuer: bank, jwks: '%s'}]}", gateway, issuer.Keys(bank))) +
+		security("RequestAuthentication", "isthmus-system", "bank", fmt.Sprintf("{%sjwtRules: [{issuer: bank, jwks: '%s'}]}", gateway, fakes.IssuerKeys(bank))) +
 		security("AuthorizationPolicy", "isthmus-system", "all", `{action: DENY, rules: [{to: [{operation: {paths: [/open/closed]}}]}, {when: [{key: connection.sni, values: [closed.own.example.com]}]}]}`) +
 		security("AuthorizationPolicy", "isthmus-system", "some", "{"+gateway+`action: DENY, rules: [
 			{from: [{source: {notIpBlocks: [127.0.0.2]}}], to: [{operation: {paths: [/open/near]}}]},
@@ -131,7 +131,7 @@ func TestDoor(t *testing.T) {
 	})
 
 	ask := func(from, path string, headers ...string) string { return outsider(t, from, web, path, headers) }
-	token := func(by *issuer.Issuer, claims string) string {
+	token := func(by *fakes.Issuer, claims string) string {
 		all := map[string]any{"iss": "bank", "sub": "joe"}
 		if err := json.Unmarshal([]byte(claims), &all); err != nil {
 			t.Fatal(err)

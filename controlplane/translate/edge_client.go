@@ -8,18 +8,18 @@ import (
 	corev3 "github.com/envoyproxy/go-control-plane/envoy/config/core/v3"
 	listenerv3 "github.com/envoyproxy/go-control-plane/envoy/config/listener/v3"
 
-	"isthmus.dev/isthmus/controlplane/internal/edgeproxy"
-	"isthmus.dev/isthmus/internal/xdsname"
 	"isthmus.dev/isthmus/mesh"
 	"isthmus.dev/isthmus/rule"
+	"isthmus.dev/isthmus/rule/admission"
 	"isthmus.dev/isthmus/rule/resilience"
 	"isthmus.dev/isthmus/xds"
+	"isthmus.dev/isthmus/xds/xdsname"
 )
 
 // EdgeDestination returns a port of the host as clients without a sidecar use it. Of all rules, only boundaries apply to them.
 // It includes this cluster's export, because a drain compares the other exporters' policies with those here.
 func (h *Host) EdgeDestination(port uint32) Destination {
-	edge := h.ForClient(edgeproxy.Client())
+	edge := h.ForClient(admission.EdgeClient())
 	edge.Host = rule.Host{Name: h.Name, Service: h.Service, Localities: h.Localities, Affinity: h.Affinity}
 	edge.edge, edge.inherited = true, h.EdgeBoundaries(port)
 	return Destination{Host: edge, Port: mesh.Port{Number: port, Protocol: mesh.TCP}, Rules: edge.For("")}

@@ -7,9 +7,9 @@ import (
 	rbacv3 "github.com/envoyproxy/go-control-plane/envoy/config/rbac/v3"
 	matcherv3 "github.com/envoyproxy/go-control-plane/envoy/type/matcher/v3"
 
-	"isthmus.dev/isthmus/controlplane/internal/edgeproxy"
 	"isthmus.dev/isthmus/mesh"
 	"isthmus.dev/isthmus/rule"
+	"isthmus.dev/isthmus/rule/admission"
 )
 
 // Servers exclude edge proxies twice: in RBAC, and in the TLS handshake of TCP ports, whose server may speak first.
@@ -61,7 +61,7 @@ func (v *view) exportedTo(c callers) *matcherv3.StringMatcher {
 
 // forExports returns the builder for what the edge proxies of other clusters can reach of some Services at a port.
 func (in *inbound) forExports(p *appPort, services []*mesh.Service) *inbound {
-	if !slices.ContainsFunc(services, func(s *mesh.Service) bool { return edgeproxy.ByDefault(in.guard, s.Export, p.number) }) {
+	if !slices.ContainsFunc(services, func(s *mesh.Service) bool { return admission.EdgeByDefault(in.guard, s.Export, p.number) }) {
 		return in
 	}
 	out := *in
@@ -74,7 +74,7 @@ func (in *inbound) forExports(p *appPort, services []*mesh.Service) *inbound {
 func (in *inbound) exportChains(p *appPort, permissive callers) *choice {
 	strict := in.callersAt(!in.guard.TrustsEdge(), p.tcp(), nil)
 	to := in.opaqueChains(p, p.name(mesh.TCP), strict)
-	if edgeproxy.Denied(in.guard, p.number) || reflect.DeepEqual(strict, permissive) {
+	if admission.EdgeDenied(in.guard, p.number) || reflect.DeepEqual(strict, permissive) {
 		return to
 	}
 	return in.forExports(p, p.tcp()).opaqueChains(p, p.name(mesh.TCP)+permissiveSuffix, permissive)

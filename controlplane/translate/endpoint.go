@@ -9,13 +9,13 @@ import (
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/reflect/protoreflect"
 
-	"isthmus.dev/isthmus/controlplane/internal/eligibility"
-	"isthmus.dev/isthmus/controlplane/internal/istiopeers"
-	"isthmus.dev/isthmus/internal/xdsname"
 	"isthmus.dev/isthmus/mesh"
 	"isthmus.dev/isthmus/mesh/traffic"
 	"isthmus.dev/isthmus/rule"
+	"isthmus.dev/isthmus/rule/admission"
+	"isthmus.dev/isthmus/rule/eligibility"
 	"isthmus.dev/isthmus/xds"
+	"isthmus.dev/isthmus/xds/xdsname"
 )
 
 // socketMatch is the name under which Envoy looks for what chooses the transport socket of an endpoint.
@@ -240,7 +240,7 @@ func slotEndpoints(h *Host, e *Exporter, p mesh.Port, part selector) []candidate
 			if p.Detect || !p.Protocol.IsHTTP() {
 				facts = append(facts, carriesOpaque...)
 			}
-			if istiopeers.Bridged(slot) {
+			if admission.IstioBridged(slot) {
 				via, sni, facts = bridgeTo(e.Cluster), h.bridgeSNI(e, p.Number, slot, part), append(facts, behindBridge(e.Cluster)...)
 			}
 			c.ready, c.weight = slot.Healthy, min(slot.Healthy, maxWeight)
@@ -279,7 +279,7 @@ const clearKey = xdsname.PlaintextKey
 var inTheClear = rule.Encode(&endpointv3.LbEndpoint{Metadata: metadata(socketMatch, map[string]string{clearKey: "yes"})})
 
 // carriesOpaque marks the slots that TCP connections use. The agent leads those past the internal listener, which loses resets
-// and some closes (proxy/internal/direct).
+// and some closes (proxy/rewrite/direct).
 var carriesOpaque = rule.Encode(&endpointv3.LbEndpoint{Metadata: metadata(xdsname.OpaqueKey, nil)})
 
 // PeerOf is whom calls to an endpoint are counted for; the zero value if it does not say it.

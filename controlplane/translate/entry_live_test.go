@@ -10,7 +10,7 @@ import (
 
 	"isthmus.dev/isthmus/mesh"
 	"isthmus.dev/isthmus/mesh/traffic"
-	"isthmus.dev/isthmus/proxy/entry"
+	"isthmus.dev/isthmus/xds/accesslog"
 )
 
 // told takes what an Envoy says of single calls, as its agent reads it.
@@ -34,19 +34,19 @@ func (s *told) StreamAccessLogs(stream grpc.ClientStreamingServer[accesslogv3.St
 			continue
 		}
 		for _, e := range message.GetHttpLogs().GetLogEntry() {
-			s.to.tell(entry.HTTP(s.self, name, e))
+			s.to.tell(accesslog.HTTP(s.self, name, e))
 		}
 		for _, e := range message.GetTcpLogs().GetLogEntry() {
 			if s.to.long != nil {
 				s.to.countLong(s.self, name, e)
 			} else {
-				s.to.tell(entry.TCP(s.self, name, e))
+				s.to.tell(accesslog.TCP(s.self, name, e))
 			}
 		}
 	}
 }
 
-func (c *counts) tell(e *entry.Entry, err error) {
+func (c *counts) tell(e *accesslog.Entry, err error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if err != nil {

@@ -21,10 +21,10 @@ import (
 	"testing"
 	"time"
 
-	"isthmus.dev/isthmus/internal/xdsname"
 	"isthmus.dev/isthmus/mesh"
-	proxybootstrap "isthmus.dev/isthmus/proxy/bootstrap"
+	proxybootstrap "isthmus.dev/isthmus/proxy/envoy/bootstrap"
 	"isthmus.dev/isthmus/xds"
+	"isthmus.dev/isthmus/xds/xdsname"
 )
 
 func diff(before, after xds.State, typeURL string) (changed, removed []string) {

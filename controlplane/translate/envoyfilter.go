@@ -21,8 +21,8 @@ import (
 	"google.golang.org/protobuf/reflect/protoreflect"
 	"google.golang.org/protobuf/types/known/anypb"
 
-	"isthmus.dev/isthmus/internal/envoyfilter"
 	"isthmus.dev/isthmus/rule"
+	"isthmus.dev/isthmus/rule/envoyfilter"
 )
 
 // The filters of EnvoyFilters join the chains that routes already have for policies. A proxy without any therefore runs nothing

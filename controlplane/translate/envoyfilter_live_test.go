@@ -17,8 +17,8 @@ import (
 	"google.golang.org/grpc"
 
 	"isthmus.dev/isthmus/controlplane/translate"
-	"isthmus.dev/isthmus/internal/issuer"
 	"isthmus.dev/isthmus/mesh"
+	"isthmus.dev/isthmus/test/kit/fakes"
 )
 
 const envoyTypes = "type.googleapis.com/envoy.extensions."
@@ -119,8 +119,8 @@ func guardedGateway(t *testing.T, l *lab, keys string) (address string) {
 
 func TestEnvoyFilterAtGateway(t *testing.T) {
 	parallel(t)
-	l, bank := newLab(t), issuer.New(t, "a")
-	address := guardedGateway(t, l, issuer.Keys(bank))
+	l, bank := newLab(t), fakes.NewIssuer(t, "a")
+	address := guardedGateway(t, l, fakes.IssuerKeys(bank))
 	const session = "Cookie: session=1"
 	token := "Authorization: Bearer " + bank.Token(map[string]any{"iss": "bank", "exp": time.Now().Add(time.Hour).Unix()})
 	for _, c := range []struct {

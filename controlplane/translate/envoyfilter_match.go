@@ -10,9 +10,9 @@ import (
 	routev3 "github.com/envoyproxy/go-control-plane/envoy/config/route/v3"
 	"google.golang.org/protobuf/types/known/anypb"
 
-	"isthmus.dev/isthmus/internal/envoyfilter"
 	"isthmus.dev/isthmus/mesh"
 	"isthmus.dev/isthmus/rule"
+	"isthmus.dev/isthmus/rule/envoyfilter"
 )
 
 // istioHosts returns, for the host of each site, the host that names its virtual host in Istio. Istio merges the hosts that

@@ -20,10 +20,10 @@ import (
 	"isthmus.dev/isthmus/controlplane/translate"
 	"isthmus.dev/isthmus/controlplane/translate/build"
 	"isthmus.dev/isthmus/controlplane/world"
-	"isthmus.dev/isthmus/internal/envoyfilter"
-	"isthmus.dev/isthmus/internal/guard"
-	"isthmus.dev/isthmus/internal/issuer"
 	"isthmus.dev/isthmus/mesh"
+	"isthmus.dev/isthmus/rule/envoyfilter"
+	"isthmus.dev/isthmus/rule/guard"
+	"isthmus.dev/isthmus/test/kit/fakes"
 	"isthmus.dev/isthmus/xds"
 )
 
@@ -207,7 +207,7 @@ func guardedSites() string {
 }
 
 func newGuardLab(t *testing.T, objects string, lax bool) *guardLab {
-	l, bank, port := newLab(t), issuer.New(t, "a"), freePort(t)
+	l, bank, port := newLab(t), fakes.NewIssuer(t, "a"), freePort(t)
 	serve := func(start func(http.Handler) *httptest.Server, needsToken bool) netip.AddrPort {
 		server := start(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 			if needsToken && r.Header.Get("Authorization") == "" {
@@ -220,7 +220,7 @@ func newGuardLab(t *testing.T, objects string, lax bool) *guardLab {
 	app, direct := serve(httptest.NewServer, false), func(n int) string { return l.podIP(n) + ":18000" }
 	g := &guardLab{lab: l, codes: map[string][]string{}, words: []string{
 		"$GATEWAY", "http://" + loopback(port), "$PORT", fmt.Sprint(port), "$TLSPORT", fmt.Sprint(freePort(t)), "$POD", "http://" + l.podIP(1),
-		"$KEYS", issuer.Keys(bank), "$TOKEN", bank.Token(map[string]any{"iss": "bank", "exp": time.Now().Add(time.Hour).Unix()}),
+		"$KEYS", fakes.IssuerKeys(bank), "$TOKEN", bank.Token(map[string]any{"iss": "bank", "exp": time.Now().Add(time.Hour).Unix()}),
 		"$APP", fmt.Sprint(app.Port()), "$OWN", l.podIP(2), "$THEIRS", l.podIP(4),
 		"$RANGE", "http://" + direct(2), "$FOREIGN", "http://" + direct(4), "$HEADLESS", "http://" + direct(6),
 	}}

@@ -7,9 +7,9 @@ import (
 	clusterv3 "github.com/envoyproxy/go-control-plane/envoy/config/cluster/v3"
 	listenerv3 "github.com/envoyproxy/go-control-plane/envoy/config/listener/v3"
 
-	"isthmus.dev/isthmus/internal/byhost"
-	"isthmus.dev/isthmus/internal/ipstack"
 	"isthmus.dev/isthmus/mesh"
+	"isthmus.dev/isthmus/mesh/ipstack"
+	"isthmus.dev/isthmus/xds/hostload"
 )
 
 // families says whether a proxy handles IPv6 too. A proxy that does not gets no IPv6 address or range, because its kernel may lack
@@ -25,7 +25,7 @@ func (f families) ranges(ipv4 netip.Prefix, ipv6 ...netip.Prefix) []netip.Prefix
 
 func (f families) virtual() []netip.Prefix   { return f.ranges(mesh.Virtual, ipstack.Virtual6) }
 func (f families) loopback() []netip.Prefix  { return f.ranges(loopback, ipstack.Own6...) }
-func (f families) linkLocal() []netip.Prefix { return f.ranges(byhost.LinkLocal, ipstack.Link6...) }
+func (f families) linkLocal() []netip.Prefix { return f.ranges(hostload.LinkLocal, ipstack.Link6...) }
 
 // alsoAt opens a listener's port at an IPv6 address. That socket accepts no IPv4, so no client appears at a mapped address.
 func (f families) alsoAt(l *listenerv3.Listener, address string) {

@@ -13,8 +13,8 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"isthmus.dev/isthmus/controlplane/translate"
-	"isthmus.dev/isthmus/internal/issuer"
 	"isthmus.dev/isthmus/mesh"
+	"isthmus.dev/isthmus/test/kit/fakes"
 	"isthmus.dev/isthmus/xds"
 )
 
@@ -54,7 +54,7 @@ func TestInboundFiltersHaveIstiosOrder(t *testing.T) {
 // A login proxy such as oauth2-proxy exchanges a cookie for a JWT, which policies must then see verified.
 func TestJWTFromExternalAuthorizerIsVerified(t *testing.T) {
 	parallel(t)
-	l, signer := newLab(t), issuer.New(t, "a")
+	l, signer := newLab(t), fakes.NewIssuer(t, "a")
 	token := func(subject string) string {
 		return "Bearer " + signer.Token(map[string]any{"iss": "login", "sub": subject, "exp": time.Now().Add(time.Hour).Unix()})
 	}
@@ -79,7 +79,7 @@ spec:
   - name: login
     envoyExtAuthzHttp: {service: authz.shop.svc.cluster.local, port: 80, includeRequestHeadersInCheck: [x-session], headersToUpstreamOnAllow: [authorization]}
 `+security("PeerAuthentication", "shop", "both", "{mtls: {mode: PERMISSIVE}}")+
-		security("RequestAuthentication", "shop", "jwt", fmt.Sprintf("{jwtRules: [{issuer: login, jwks: '%s'}]}", issuer.Keys(signer)))+
+		security("RequestAuthentication", "shop", "jwt", fmt.Sprintf("{jwtRules: [{issuer: login, jwks: '%s'}]}", fakes.IssuerKeys(signer)))+
 		security("AuthorizationPolicy", "shop", "login", `{action: CUSTOM, provider: {name: login}, rules: [{to: [{operation: {paths: [/]}}]},
 			{to: [{operation: {paths: [/claims]}}], from: [{source: {requestPrincipals: ["*"]}}]}]}`)+
 		security("AuthorizationPolicy", "shop", "deny", `{action: DENY, rules: [{from: [{source: {requestPrincipals: [login/contractor]}}]}]}`))

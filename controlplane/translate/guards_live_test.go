@@ -12,8 +12,8 @@ import (
 	"time"
 
 	"isthmus.dev/isthmus/controlplane/translate"
-	"isthmus.dev/isthmus/internal/issuer"
 	"isthmus.dev/isthmus/mesh"
+	"isthmus.dev/isthmus/test/kit/fakes"
 )
 
 // forbidden is a request that every guard below denies.
@@ -69,7 +69,7 @@ func TestNoOpeningPassesAnHTTPGuard(t *testing.T) {
 	policy := func(spec string) string { return security("AuthorizationPolicy", "shop", "guard", spec) }
 	guards := map[string]string{
 		"JWT": security("RequestAuthentication", "shop", "guard",
-			fmt.Sprintf("{jwtRules: [{issuer: login, jwks: '%s', outputPayloadToHeader: x-payload}]}", issuer.Keys(issuer.New(t, "a")))),
+			fmt.Sprintf("{jwtRules: [{issuer: login, jwks: '%s', outputPayloadToHeader: x-payload}]}", fakes.IssuerKeys(fakes.NewIssuer(t, "a")))),
 		"rate limit": "\n---\n{apiVersion: isthmus.dev/v1alpha1, kind: RateLimit, metadata: {name: guard}, " +
 			"spec: {limits: [{requests: 1, unit: HOUR, match: {paths: [/admin]}}]}}",
 		"DENY":            policy("{action: DENY, rules: [" + admin + "]}"),

@@ -12,11 +12,11 @@ import (
 	setfilterstatev3 "github.com/envoyproxy/go-control-plane/envoy/extensions/filters/common/set_filter_state/v3"
 	statev3 "github.com/envoyproxy/go-control-plane/envoy/extensions/filters/network/set_filter_state/v3"
 
-	"isthmus.dev/isthmus/internal/tcpkeepalive"
-	"isthmus.dev/isthmus/internal/xdsname"
 	"isthmus.dev/isthmus/mesh"
 	"isthmus.dev/isthmus/rule"
 	"isthmus.dev/isthmus/xds"
+	"isthmus.dev/isthmus/xds/tuning"
+	"isthmus.dev/isthmus/xds/xdsname"
 )
 
 // Pod is one endpoint of a headless import, as this cluster's sidecars address it.
@@ -110,7 +110,7 @@ func (h *Host) podsCluster(name string, p mesh.Port, of mesh.ClusterName, rules 
 		l.fragment(rule.Encode(&clusterv3.Cluster{ClusterDiscoveryType: &clusterv3.Cluster_Type{Type: clusterv3.Cluster_STATIC}, LoadAssignment: gateways}))
 		l.fragment(h.pool(nil, rules).TCP)
 		if pool := rules.Settings(p.Number, "", of).Pool; pool != nil && pool.OwnKeepalive {
-			l.fragment(tcpkeepalive.Shortened(pool.TCP))
+			l.fragment(tuning.ShortenedKeepalive(pool.TCP))
 		}
 		at := l.open(cluster.socket)
 		l.upstreamSocket(h.identities(of), opaqueOffer(p), mesh.SNI(p.Number, "", h.Name))

@@ -6,12 +6,10 @@ import (
 	"slices"
 	"strings"
 
-	"isthmus.dev/isthmus/controlplane/internal/topology"
-	"isthmus.dev/isthmus/internal/admission"
-	"isthmus.dev/isthmus/internal/boundary"
-	"isthmus.dev/isthmus/internal/ipstack"
 	"isthmus.dev/isthmus/mesh"
+	"isthmus.dev/isthmus/mesh/ipstack"
 	"isthmus.dev/isthmus/rule"
+	"isthmus.dev/isthmus/rule/admission"
 	"isthmus.dev/isthmus/rule/resilience"
 )
 
@@ -124,7 +122,7 @@ type Host struct {
 	edge bool
 	// variant follows the subset in the Envoy cluster name of a backend's variant. inherited are the boundaries that it adds.
 	variant   string
-	inherited boundary.List
+	inherited mesh.Boundaries
 }
 
 // Exporter is one cluster's part of a host.
@@ -220,7 +218,7 @@ func (h *Host) For(view string) rule.Effective { return h.ForWorkload(view, nil)
 func (h *Host) ForWorkload(view string, labels map[string]string) rule.Effective {
 	namespace, _, _ := strings.Cut(view, "/")
 	if h.Labelled() {
-		labels = topology.Labels(labels, h.Self.Cluster, mesh.Locality{Region: h.Self.Region})
+		labels = mesh.TopologyLabels(labels, h.Self.Cluster, mesh.Locality{Region: h.Self.Region})
 	}
 	return h.Host.ForCaller(rule.Caller{Namespace: namespace, Labels: labels, View: view})
 }

@@ -20,8 +20,8 @@ import (
 	"github.com/quic-go/quic-go/http3"
 
 	. "isthmus.dev/isthmus/controlplane/translate"
-	"isthmus.dev/isthmus/internal/issuer"
 	"isthmus.dev/isthmus/mesh"
+	"isthmus.dev/isthmus/test/kit/fakes"
 )
 
 const http3Rules = `
@@ -48,11 +48,11 @@ func TestHTTP3(t *testing.T) {
 	l := newLab(t)
 	app := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) { w.Header().Set("X-App", r.Method+" "+r.Proto) }))
 	t.Cleanup(app.Close)
-	east, port, bank := l.cluster("east", podIP(1)), freePort(t), issuer.New(t, "a")
+	east, port, bank := l.cluster("east", podIP(1)), freePort(t), fakes.NewIssuer(t, "a")
 	gateway := mesh.ServiceName{Namespace: mesh.SystemNamespace, Name: "ingress"}
 	east.Config.Services[gateway] = &mesh.Service{Name: gateway, Selector: map[string]string{"istio": "ingressgateway"}, UDP: []mesh.Port{{Number: 443, TargetPort: uint32(port)}}}
 	east.Config.Rules = compiled(t, fmt.Sprintf(http3Rules, port)+
-		security("RequestAuthentication", "isthmus-system", "bank", fmt.Sprintf("{jwtRules: [{issuer: bank, jwks: '%s'}]}", issuer.Keys(bank)))+
+		security("RequestAuthentication", "isthmus-system", "bank", fmt.Sprintf("{jwtRules: [{issuer: bank, jwks: '%s'}]}", fakes.IssuerKeys(bank)))+
 		security("AuthorizationPolicy", "isthmus-system", "some", fmt.Sprintf(`{action: DENY, rules: [{to: [{operation: {paths: [/closed], ports: ["%d"]}}]},
 			{from: [{source: {notRemoteIpBlocks: [127.0.0.2]}}], to: [{operation: {paths: [/near]}}]},
 			{from: [{source: {notRequestPrincipals: ["bank/*"]}}], to: [{operation: {paths: [/known]}}]}]}`, port)))

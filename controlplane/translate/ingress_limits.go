@@ -13,9 +13,9 @@ import (
 	"google.golang.org/protobuf/types/known/structpb"
 	"google.golang.org/protobuf/types/known/wrapperspb"
 
-	"isthmus.dev/isthmus/internal/flowcontrol"
 	"isthmus.dev/isthmus/rule"
 	"isthmus.dev/isthmus/rule/resilience"
+	"isthmus.dev/isthmus/xds/tuning"
 )
 
 // A gateway's limits have three layers: defaults that depend on whether the client is authenticated, MeshSettings, and routes
@@ -48,7 +48,7 @@ func limitClients(m *hcmv3.HttpConnectionManager, guard rule.Guard, client clien
 	m.HttpProtocolOptions.DefaultHostForHttp_10 = hostOfHTTP10
 	if client == meshClient {
 		m.EarlyHeaderMutationExtensions, m.PreserveExternalRequestId = sanitize(fromApplication(guard.Protocols)), true
-		m.Http2ProtocolOptions = flowcontrol.Mesh()
+		m.Http2ProtocolOptions = tuning.MeshHTTP2()
 		m.CommonHttpProtocolOptions.MaxHeadersCount, m.MaxRequestHeadersKb = u32(resilience.PassedHeaderFields), u32(resilience.PassedHeaderKB)
 	} else {
 		keepTrace := s.KeepTrace || !s.DropTrace && !guard.Protocols.Tracer
@@ -94,7 +94,7 @@ func setSize(field **wrapperspb.UInt32Value, s rule.Setting[uint32]) {
 // gatewayBuffer is the buffer limit of a gateway's listener.
 func gatewayBuffer(s rule.GatewaySettings, client clientKind) *wrapperspb.UInt32Value {
 	if client == meshClient {
-		return u32(s.BufferBytes.Or(flowcontrol.BodyBuffer))
+		return u32(s.BufferBytes.Or(tuning.BodyBuffer))
 	}
 	return u32(s.BufferBytes.Or(resilience.StrangerBuffer))
 }
@@ -153,7 +153,7 @@ func withRaisedLimits(r *rule.HTTP, s rule.GatewaySettings) *rule.HTTP {
 	return &out
 }
 
-var replayBuffer = rule.Encode(&routev3.Route{RequestBodyBufferLimit: wrapperspb.UInt64(flowcontrol.BodyBuffer)})
+var replayBuffer = rule.Encode(&routev3.Route{RequestBodyBufferLimit: wrapperspb.UInt64(tuning.BodyBuffer)})
 
 // mustDecode decodes a fragment that package config encoded.
 func mustDecode(f rule.Fragment, into proto.Message) {

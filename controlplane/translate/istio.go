@@ -10,11 +10,9 @@ import (
 	networkv3 "github.com/envoyproxy/go-control-plane/envoy/extensions/matching/common_inputs/network/v3"
 	matcherv3 "github.com/envoyproxy/go-control-plane/envoy/type/matcher/v3"
 
-	"isthmus.dev/isthmus/controlplane/internal/edgeproxy"
-	"isthmus.dev/isthmus/controlplane/internal/istiopeers"
-	"isthmus.dev/isthmus/controlplane/internal/policysummary"
 	"isthmus.dev/isthmus/mesh"
 	"isthmus.dev/isthmus/rule"
+	"isthmus.dev/isthmus/rule/admission"
 )
 
 // With the setting trustIstio, sidecars use mTLS with those of an Istio mesh in the same cluster. Istio's TCP clients get filter
@@ -23,7 +21,7 @@ import (
 const (
 	// istioSecret has only the anchors of Istio's roots.
 	istioSecret = "ISTIO"
-	istioKey    = istiopeers.Key
+	istioKey    = admission.IstioKey
 	// dialledIstio is [Dialled] for pods with Istio's sidecar.
 	dialledIstio = Dialled + "_" + istioKey
 	// clusterSetSuffix ends every SNI name that an east-west gateway passes.
@@ -57,7 +55,7 @@ func (h *Host) writeIstioTLS(l *linker, p mesh.Port) {
 	}
 	var identities []string
 	for i := range h.Exporters {
-		for _, account := range istiopeers.Accounts(h.Exporters[i].Backends) {
+		for _, account := range admission.IstioAccounts(h.Exporters[i].Backends) {
 			if id, ok := remoteIdentity(h.Self.istio, account); ok {
 				identities = append(identities, id)
 			}
@@ -102,7 +100,7 @@ func (in *inbound) withIstio() *inbound {
 
 // istioPatterns returns what a principal means in Istio's trust domain, given its patterns in this mesh.
 func (v *view) istioPatterns(c *rule.Identity, wide bool, ours []string) []string {
-	out := policysummary.Patterns(v.trust.Federation, v.istio, c, wide)
+	out := admission.Patterns(v.trust.Federation, v.istio, c, wide)
 	for _, pattern := range ours {
 		domain, path, _ := strings.Cut(pattern, "/")
 		if domain == string(mesh.TrustDomainOf(v.self, v.trust.Federation)) || domain == "+."+string(v.trust.Federation) {
@@ -126,7 +124,7 @@ func unless(p *predicate) *predicate {
 // A slow client's ClientHello can miss the inspector's timeout. It may then be of either mesh, so its chain admits both.
 func (in *inbound) istioChains(p *appPort) []*branch {
 	name := p.name(mesh.TCP) + istioKey
-	late := in.callersAt(edgeproxy.Denied(in.guard, p.number), p.tcp(), nil)
+	late := in.callersAt(admission.EdgeDenied(in.guard, p.number), p.tcp(), nil)
 	return []*branch{
 		when(isIstio(), in.opaqueChains(p, name, callers{istio: in.istio})),
 		when(unless(isTLS()), in.opaqueChains(p, name+"|late", late)),

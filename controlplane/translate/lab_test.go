@@ -29,10 +29,10 @@ import (
 	healthpb "google.golang.org/grpc/health/grpc_health_v1"
 	grpcmeta "google.golang.org/grpc/metadata"
 
-	"isthmus.dev/isthmus/internal/testport"
 	"isthmus.dev/isthmus/mesh"
 	"isthmus.dev/isthmus/mesh/traffic"
 	"isthmus.dev/isthmus/rule/resilience"
+	"isthmus.dev/isthmus/test/kit/testport"
 	"isthmus.dev/isthmus/xds"
 )
 

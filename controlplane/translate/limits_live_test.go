@@ -8,8 +8,8 @@ import (
 	"strings"
 	"testing"
 
-	"isthmus.dev/isthmus/internal/issuer"
 	"isthmus.dev/isthmus/mesh"
+	"isthmus.dev/isthmus/test/kit/fakes"
 )
 
 // TestLimits: of what a limit means so many requests pass in an hour as it says, for each caller that it tells apart, and whatever else
@@ -19,10 +19,10 @@ func TestLimits(t *testing.T) {
 	app := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) { _ = json.NewEncoder(w).Encode(r.Header) }))
 	defer app.Close()
 	l.apps = map[uint32]string{httpPort: strings.TrimPrefix(app.URL, "http://")}
-	bank := issuer.New(t, "a")
+	bank := fakes.NewIssuer(t, "a")
 	west := l.cluster("west", podIP(1))
 	west.Config.Rules = compiled(t, security("PeerAuthentication", "shop", "both", "{mtls: {mode: PERMISSIVE}}")+
-		security("RequestAuthentication", "shop", "bank", fmt.Sprintf("{jwtRules: [{issuer: bank, jwks: '%s'}]}", issuer.Keys(bank)))+`---
+		security("RequestAuthentication", "shop", "bank", fmt.Sprintf("{jwtRules: [{issuer: bank, jwks: '%s'}]}", fakes.IssuerKeys(bank)))+`---
 apiVersion: isthmus.dev/v1alpha1
 kind: RateLimit
 metadata: {name: a}

@@ -21,13 +21,13 @@ import (
 	"google.golang.org/protobuf/types/known/anypb"
 	"google.golang.org/protobuf/types/known/structpb"
 
-	"isthmus.dev/isthmus/controlplane/internal/edgeproxy"
-	"isthmus.dev/isthmus/internal/flowcontrol"
 	"isthmus.dev/isthmus/mesh"
 	"isthmus.dev/isthmus/mesh/traffic"
 	"isthmus.dev/isthmus/rule"
+	"isthmus.dev/isthmus/rule/admission"
 	"isthmus.dev/isthmus/rule/resilience"
 	"isthmus.dev/isthmus/xds"
+	"isthmus.dev/isthmus/xds/tuning"
 )
 
 const (
@@ -220,7 +220,7 @@ func (in *inbound) inboundHTTP(p *appPort) []*listenerv3.Filter {
 // serveSidecars prepares a connection manager for requests that arrive over mTLS. keep copies headers before they are sanitized.
 func serveSidecars(m *hcmv3.HttpConnectionManager, settings rule.Protocols, calls side, grpc bool,
 	keep []*mutationv3.HeaderMutation, logs ...*accesslogv3.AccessLog) {
-	m.Http2ProtocolOptions = flowcontrol.Mesh()
+	m.Http2ProtocolOptions = tuning.MeshHTTP2()
 	m.CommonHttpProtocolOptions.MaxHeadersCount, m.MaxRequestHeadersKb = u32(resilience.PassedHeaderFields), u32(resilience.PassedHeaderKB)
 	if settings.B3 { // Istio's sidecars send no traceparent
 		keep = following(settings, keep...)
@@ -306,7 +306,7 @@ func refused() *accesslogv3.AccessLogFilter {
 // acts on the next request of a connection that lives on.
 func (in *inbound) inboundRoutes(p *appPort) *routev3.RouteConfiguration {
 	asks := in.accessOfRoute(in.guard, p.http(), false, in.extensions(p))
-	allowed := in.callersAt(edgeproxy.Denied(in.guard, p.number), p.http(), in.trust.Refused)
+	allowed := in.callersAt(admission.EdgeDenied(in.guard, p.number), p.http(), in.trust.Refused)
 	hasPolicies := len(asks) > 0
 	asks[rbacFilter] = pack(&httprbacv3.RBACPerRoute{Rbac: &httprbacv3.RBAC{Rules: in.rbac(allowed)}})
 	config := in.appRoutes(p, InboundName(p.number), asks)

@@ -4,7 +4,7 @@ import (
 	"slices"
 	"strings"
 
-	"isthmus.dev/isthmus/api/workload"
+	"isthmus.dev/isthmus/api/workloadpb"
 	"isthmus.dev/isthmus/mesh"
 	"isthmus.dev/isthmus/xds"
 )
@@ -17,7 +17,7 @@ func ServiceNamesName(service mesh.ServiceName) string {
 // ServiceNames returns the records that a cluster's DNS has for a Kubernetes Service, under cluster.local and under the cluster's
 // own domain. members are the endpoints of a headless Service.
 func ServiceNames(service *mesh.Service, members []mesh.Listed, domain mesh.ClusterDomain) xds.Resource {
-	table, local := &workload.NameTable{Addresses: map[string]string{}}, string(service.Name.LocalHost())
+	table, local := &workloadpb.NameTable{Addresses: map[string]string{}}, string(service.Name.LocalHost())
 	for _, name := range slices.Compact([]string{local, domain.Resolvable(local)}) {
 		h := &Host{Ports: service.Ports}
 		h.Name = mesh.Host(name)
@@ -26,7 +26,7 @@ func ServiceNames(service *mesh.Service, members []mesh.Listed, domain mesh.Clus
 			table.Services = append(table.Services, h.serviceRecords(h.Name, func(p mesh.Port) uint32 { return p.Number })...)
 			continue
 		}
-		all := &workload.AddressRecord{Name: name}
+		all := &workloadpb.AddressRecord{Name: name}
 		table.Records = append(table.Records, all)
 		for _, e := range members {
 			if !e.Ready {

@@ -12,9 +12,9 @@ import (
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/types/known/anypb"
 
-	"isthmus.dev/isthmus/internal/xdsname"
 	"isthmus.dev/isthmus/rule"
 	"isthmus.dev/isthmus/rule/resilience"
+	"isthmus.dev/isthmus/xds/xdsname"
 )
 
 // Requests of methods that may be repeated are retried in more cases than others. So a virtual host has its routes twice, and the method of

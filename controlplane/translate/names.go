@@ -6,8 +6,8 @@ import (
 	"strconv"
 	"strings"
 
-	"isthmus.dev/isthmus/internal/xdsname"
 	"isthmus.dev/isthmus/mesh"
+	"isthmus.dev/isthmus/xds/xdsname"
 )
 
 // Names of resources that exist once a proxy.

@@ -12,12 +12,12 @@ import (
 	proxysocketv3 "github.com/envoyproxy/go-control-plane/envoy/extensions/transport_sockets/proxy_protocol/v3"
 	rawv3 "github.com/envoyproxy/go-control-plane/envoy/extensions/transport_sockets/raw_buffer/v3"
 
-	"isthmus.dev/isthmus/internal/byhost"
-	"isthmus.dev/isthmus/internal/feature"
-	"isthmus.dev/isthmus/internal/ipstack"
 	"isthmus.dev/isthmus/mesh"
+	"isthmus.dev/isthmus/mesh/ipstack"
 	"isthmus.dev/isthmus/rule/resilience"
 	"isthmus.dev/isthmus/xds"
+	"isthmus.dev/isthmus/xds/feature"
+	"isthmus.dev/isthmus/xds/hostload"
 )
 
 // OnDemand describes the catch-all listener of a sidecar whose agent can load hosts.
@@ -83,8 +83,8 @@ func (o OnDemand) Resources() Resources {
 		list.Matchers = slices.Insert(list.Matchers, before, o.Unloaded.branches...)
 	}
 	if o.ByHost {
-		out.add(xds.ClusterType, byhost.Splitter, splitterCluster())
-		out.add(xds.ListenerType, byhost.Splitter, splitterListener(o.Closed))
+		out.add(xds.ClusterType, hostload.Splitter, splitterCluster())
+		out.add(xds.ListenerType, hostload.Splitter, splitterListener(o.Closed))
 	}
 	if o.ByHost && !o.Closed {
 		addExternalHTTP(out, first, o.families())

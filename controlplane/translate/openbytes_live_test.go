@@ -15,13 +15,13 @@ import (
 	"isthmus.dev/isthmus/controlplane/translate"
 	"isthmus.dev/isthmus/mesh"
 	"isthmus.dev/isthmus/mesh/traffic"
-	"isthmus.dev/isthmus/proxy/entry"
-	"isthmus.dev/isthmus/proxy/metrics"
+	"isthmus.dev/isthmus/proxy/telemetry/metrics"
+	"isthmus.dev/isthmus/xds/accesslog"
 )
 
 // countLong counts an entry about a long connection, as an agent does.
 func (c *counts) countLong(self traffic.Party, log string, raw *dataaccesslogv3.TCPAccessLogEntry) {
-	e, err := entry.TCP(self, log, raw)
+	e, err := accesslog.TCP(self, log, raw)
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if err != nil || raw.CommonProperties.StreamId == "" {
@@ -29,7 +29,7 @@ func (c *counts) countLong(self traffic.Party, log string, raw *dataaccesslogv3.
 		return
 	}
 	moved := c.long.Add(time.Now(), metrics.ConnectionReport{
-		ID: raw.CommonProperties.StreamId, Series: e.Series, Start: e.Start, Sent: e.Sent, Received: e.Received, Closed: entry.Closed(raw),
+		ID: raw.CommonProperties.StreamId, Series: e.Series, Start: e.Start, Sent: e.Sent, Received: e.Received, Closed: accesslog.Closed(raw),
 	})
 	if c.all[moved.Series] == nil {
 		c.all[moved.Series] = &traffic.Counts{}

@@ -4,7 +4,6 @@ import (
 	corev3 "github.com/envoyproxy/go-control-plane/envoy/config/core/v3"
 	routev3 "github.com/envoyproxy/go-control-plane/envoy/config/route/v3"
 
-	"isthmus.dev/isthmus/controlplane/internal/delivery"
 	"isthmus.dev/isthmus/rule"
 )
 
@@ -29,7 +28,7 @@ func copyHeader(from, to string) []*corev3.HeaderValueOption {
 
 // writeOriginalPath makes a route record the path that it rewrites. Envoy adds headers before it rewrites.
 func (r *Linked) writeOriginalPath(l *linker) {
-	if r.pathless || !delivery.RewritesPath(r.Rule) {
+	if r.pathless || !RewritesPath(r.Rule) {
 		return
 	}
 	l.fragment(setOriginalPath)

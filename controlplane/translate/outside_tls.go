@@ -13,10 +13,10 @@ import (
 	matcherv3 "github.com/envoyproxy/go-control-plane/envoy/type/matcher/v3"
 	"google.golang.org/protobuf/types/known/durationpb"
 
-	"isthmus.dev/isthmus/internal/certfile"
 	"isthmus.dev/isthmus/mesh"
 	"isthmus.dev/isthmus/rule"
 	"isthmus.dev/isthmus/xds"
+	"isthmus.dev/isthmus/xds/xdsname"
 )
 
 // plainSocket is how connections to servers without sidecars begin; nil where they carry what the application sent and nothing else.
@@ -104,7 +104,7 @@ func (h *Host) plainTLS(alpn []string, said rule.Settings) *tlsv3.UpstreamTlsCon
 	authorities := SystemSecret
 	byAgent := t.Credential != "" && h.AgentReadsSecrets
 	if byAgent && t.Mode == rule.MutualTLS {
-		out.CommonTlsContext.TlsCertificateSdsSecretConfigs = []*tlsv3.SdsSecretConfig{fileSDS(certfile.KubernetesKeyPair + t.Credential)}
+		out.CommonTlsContext.TlsCertificateSdsSecretConfigs = []*tlsv3.SdsSecretConfig{fileSDS(xdsname.KubernetesKeyPair + t.Credential)}
 	} else if t.Credential != "" {
 		if t.Mode == rule.MutualTLS {
 			out.CommonTlsContext.TlsCertificateSdsSecretConfigs = []*tlsv3.SdsSecretConfig{sds(credentialSecret(t.Credential))}
@@ -114,7 +114,7 @@ func (h *Host) plainTLS(alpn []string, said rule.Settings) *tlsv3.UpstreamTlsCon
 		}
 	}
 	if t.CertificateFile != "" {
-		out.CommonTlsContext.TlsCertificateSdsSecretConfigs = []*tlsv3.SdsSecretConfig{fileSDS(certfile.KeyPairSecret(t.CertificateFile, t.KeyFile))}
+		out.CommonTlsContext.TlsCertificateSdsSecretConfigs = []*tlsv3.SdsSecretConfig{fileSDS(xdsname.KeyPairSecret(t.CertificateFile, t.KeyFile))}
 	}
 	if t.Unverified {
 		return out
@@ -137,9 +137,9 @@ func (h *Host) plainTLS(alpn []string, said rule.Settings) *tlsv3.UpstreamTlsCon
 	}
 	verify := combined(authorities, sans)
 	if t.CAFile != "" {
-		verify.CombinedValidationContext.ValidationContextSdsSecretConfig = fileSDS(certfile.CASecret(t.CAFile))
+		verify.CombinedValidationContext.ValidationContextSdsSecretConfig = fileSDS(xdsname.CASecret(t.CAFile))
 	} else if byAgent {
-		verify.CombinedValidationContext.ValidationContextSdsSecretConfig = fileSDS(certfile.KubernetesCA + t.Credential)
+		verify.CombinedValidationContext.ValidationContextSdsSecretConfig = fileSDS(xdsname.KubernetesCA + t.Credential)
 	}
 	out.CommonTlsContext.ValidationContextType = verify
 	return out

@@ -5,7 +5,6 @@ import (
 	"slices"
 	"unique"
 
-	"isthmus.dev/isthmus/internal/requestchange"
 	"isthmus.dev/isthmus/rule"
 )
 
@@ -21,11 +20,11 @@ func filterResponses(r Linked, keep func(requestChange) bool) Linked {
 		return encoded
 	}
 	r.edit(func(route *rule.HTTP) {
-		route.Route = headers(route.Route, requestchange.OfRoute)
+		route.Route = headers(route.Route, rule.RequestChangeOfRoute)
 		route.Filters = slices.DeleteFunc(slices.Clone(route.Filters), func(f rule.Filter) bool {
 			return !keep(requestChange{response: string(f.Route)})
 		})
-	}, func(to *rule.Target) { to.Share = headers(to.Share, requestchange.OfShare) })
+	}, func(to *rule.Target) { to.Share = headers(to.Share, rule.RequestChangeOfShare) })
 	return r
 }
 

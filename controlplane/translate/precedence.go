@@ -3,7 +3,7 @@ package translate
 import (
 	"slices"
 
-	"isthmus.dev/isthmus/controlplane/internal/owners"
+	"isthmus.dev/isthmus/controlplane/world/owners"
 	"isthmus.dev/isthmus/mesh"
 	"isthmus.dev/isthmus/rule"
 )

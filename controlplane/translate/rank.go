@@ -5,12 +5,11 @@ import (
 	"math"
 	"slices"
 
-	"isthmus.dev/isthmus/controlplane/internal/eligibility"
-	"isthmus.dev/isthmus/internal/spill"
-	"isthmus.dev/isthmus/internal/xdsname"
 	"isthmus.dev/isthmus/mesh"
 	"isthmus.dev/isthmus/rule"
+	"isthmus.dev/isthmus/rule/eligibility"
 	"isthmus.dev/isthmus/rule/resilience"
+	"isthmus.dev/isthmus/xds/xdsname"
 )
 
 // rank orders endpoints by preference, field by field. Equal ranks share a priority, whatever their cluster.
@@ -65,7 +64,7 @@ type ranking struct {
 	// hashed is set if a key selects the endpoint.
 	hashed bool
 	// spill has only the settings that apply to this port.
-	spill spill.Settings
+	spill rule.Spill
 	// verdicts has one for each of the host's exporters. They ignore boundaries, which can depend on the client's zone.
 	verdicts []eligibility.Verdict
 }
@@ -82,7 +81,7 @@ func (h *Host) ranking(rules rule.Effective, p mesh.Port, destination string) ra
 	// Unless the user prefers spilling, a key stays on its healthy pod. So does what may be a TCP connection: the unready pods of
 	// a database are often its standbys, and another cluster has other data.
 	if !r.spill.HasThreshold && !r.hashed && http && !p.Detect {
-		r.spill.Threshold = spill.DefaultThreshold
+		r.spill.Threshold = rule.DefaultSpillThreshold
 	}
 	// Open connections are no measure of load.
 	r.spill.OnLoad = r.spill.OnLoad && http && !r.hashed && len(h.Exporters) > 1

@@ -8,8 +8,8 @@ import (
 	setfilterstatev3 "github.com/envoyproxy/go-control-plane/envoy/extensions/filters/common/set_filter_state/v3"
 	matcherv3 "github.com/envoyproxy/go-control-plane/envoy/type/matcher/v3"
 
-	"isthmus.dev/isthmus/controlplane/internal/edgeproxy"
 	"isthmus.dev/isthmus/mesh"
+	"isthmus.dev/isthmus/rule/admission"
 )
 
 // peerKey is the filter state that holds the client's URI SANs. Rules match the whole of it: with two SANs in a
@@ -48,7 +48,7 @@ func (v *view) callersAt(strict bool, services []*mesh.Service, refused []mesh.C
 	self, _ := v.trust.Member(v.self)
 	exports := slices.DeleteFunc(slices.Clone(services), func(s *mesh.Service) bool { return self == nil || !self.Exports(s) })
 	c := callers{links: v.linked(exports), istio: v.istio}
-	accepting := slices.DeleteFunc(slices.Clone(exports), func(s *mesh.Service) bool { return !edgeproxy.Admitted(s.Export, strict) })
+	accepting := slices.DeleteFunc(slices.Clone(exports), func(s *mesh.Service) bool { return !admission.EdgeAdmitted(s.Export, strict) })
 	c.noEdge = len(accepting) < len(exports)
 	if c.noEdge && len(accepting) > 0 {
 		c.edges = new(v.callers(accepting, refused))

@@ -16,8 +16,8 @@ import (
 
 	"isthmus.dev/isthmus/controlplane/allocate"
 	. "isthmus.dev/isthmus/controlplane/translate"
-	"isthmus.dev/isthmus/internal/issuer"
 	"isthmus.dev/isthmus/mesh"
+	"isthmus.dev/isthmus/test/kit/fakes"
 )
 
 // used is the processor time of an Envoy so far.
@@ -41,16 +41,16 @@ func (r *running) used(b *testing.B) (sum time.Duration) {
 // ratio holds on a busy machine, the times do not.
 func BenchmarkRequest(b *testing.B) {
 	const rounds, requests = 41, 1000
-	bank := issuer.New(b, "a")
+	bank := fakes.NewIssuer(b, "a")
 	token := bank.Token(map[string]any{"iss": "bank", "sub": "joe", "exp": time.Now().Add(time.Hour).Unix()})
 	l := newLab(b)
 	l.uncounted = true
 	west := l.cluster("west", podIP(1))
-	west.Config.Rules = compiled(b, twentyRoutes()+tenPolicies(issuer.Keys(bank)))
+	west.Config.Rules = compiled(b, twentyRoutes()+tenPolicies(fakes.IssuerKeys(bank)))
 	west.VIPs, _ = allocate.Addresses(nil, []mesh.Host{reviews.LocalHost()})
 	l.server(west, 0)
 	ours := l.client(west)[RouteName(reviews.LocalHost(), 8080)]
-	byHand := l.byHand(b, issuer.Keys(bank))
+	byHand := l.byHand(b, fakes.IssuerKeys(bank))
 
 	client := &http.Client{Timeout: time.Minute, Transport: &http.Transport{MaxIdleConnsPerHost: 8}}
 	defer client.CloseIdleConnections()

@@ -7,7 +7,7 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
-	"isthmus.dev/isthmus/controlplane/internal/podslot"
+	"isthmus.dev/isthmus/controlplane/allocate"
 	"isthmus.dev/isthmus/mesh"
 	"isthmus.dev/isthmus/rule"
 )
@@ -49,7 +49,7 @@ func (h *Host) localSlots() map[mesh.WorkloadName]uint32 {
 		if e.Local == nil || e.Backends == nil {
 			continue
 		}
-		maps.Copy(indexes, podslot.Indexes(e.Backends.Slots, len(e.Local.Ports)))
+		maps.Copy(indexes, allocate.PodIndexes(e.Backends.Slots, len(e.Local.Ports)))
 		for _, slot := range e.Backends.Slots {
 			if len(slot.Pods) == 1 {
 				indexes[slot.Pods[0]] = slot.Slot.Index

@@ -13,12 +13,12 @@ import (
 	"google.golang.org/protobuf/types/known/anypb"
 	"google.golang.org/protobuf/types/known/wrapperspb"
 
-	"isthmus.dev/isthmus/internal/flowcontrol"
 	"isthmus.dev/isthmus/mesh"
 	"isthmus.dev/isthmus/mesh/traffic"
 	"isthmus.dev/isthmus/rule"
 	"isthmus.dev/isthmus/rule/resilience"
 	"isthmus.dev/isthmus/xds"
+	"isthmus.dev/isthmus/xds/tuning"
 )
 
 // Routes is the route configuration of an HTTP port. The listener is found by the virtual address, so that any Host
@@ -88,7 +88,7 @@ var (
 		ResponseHeadersToRemove: []string{resilience.UnreachedHeader, resilience.CutHeader, deniedHeader}, ValidateClusters: no(),
 	})
 	// buffersBodies exceeds the listener's limit.
-	buffersBodies = rule.Encode(&routev3.VirtualHost{RequestBodyBufferLimit: wrapperspb.UInt64(flowcontrol.BodyBuffer)})
+	buffersBodies = rule.Encode(&routev3.VirtualHost{RequestBodyBufferLimit: wrapperspb.UInt64(tuning.BodyBuffer)})
 	// replies is what those have besides that answer by themselves: Envoy's own bound of a body is 4 kB.
 	replies = rule.Encode(&routev3.RouteConfiguration{MaxDirectResponseBodySizeBytes: u32(rule.MaxBody)})
 	// answersRetried is what routes have in common that set retries.

@@ -12,8 +12,8 @@ import (
 	"time"
 
 	. "isthmus.dev/isthmus/controlplane/translate"
-	"isthmus.dev/isthmus/internal/issuer"
 	"isthmus.dev/isthmus/mesh"
+	"isthmus.dev/isthmus/test/kit/fakes"
 )
 
 // counter runs envoyproxy/ratelimit with a Redis until the test ends or stop is called.
@@ -58,7 +58,7 @@ func (l *lab) counter() (port int, stop func()) {
 func TestSharedLimits(t *testing.T) {
 	l := newLab(t)
 	port, stop := l.counter()
-	bank := issuer.New(t, "a")
+	bank := fakes.NewIssuer(t, "a")
 	west := l.cluster("west", podIP(1), podIP(2))
 	server := mesh.ServiceName{Namespace: "shop", Name: "ratelimit"}
 	west.Config.Services[server] = &mesh.Service{Name: server, Ports: []mesh.Port{{Name: "grpc", Number: 8081, Protocol: mesh.GRPC}}}
@@ -74,7 +74,7 @@ func TestSharedLimits(t *testing.T) {
 			"  shared: {server: 'ratelimit.shop.svc.cluster.local:8081', timeout: 1s, onFailure: %s}\n  limits:\n%s", name, onFailure, limits)
 	}
 	west.Config.Rules = compiled(t, security("PeerAuthentication", "shop", "both", "{mtls: {mode: PERMISSIVE}}")+
-		security("RequestAuthentication", "shop", "bank", fmt.Sprintf("{jwtRules: [{issuer: bank, jwks: '%s'}]}", issuer.Keys(bank)))+
+		security("RequestAuthentication", "shop", "bank", fmt.Sprintf("{jwtRules: [{issuer: bank, jwks: '%s'}]}", fakes.IssuerKeys(bank)))+
 		shared("a", "local", `
   - {requests: 7, unit: DAY, match: {paths: [/all]}}
   - {requests: 3, unit: DAY, match: {paths: [/user]}, per: [{header: X-User}]}

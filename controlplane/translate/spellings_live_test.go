@@ -16,8 +16,8 @@ import (
 	"pgregory.net/rapid"
 
 	"isthmus.dev/isthmus/controlplane/translate"
-	"isthmus.dev/isthmus/internal/issuer"
 	"isthmus.dev/isthmus/mesh"
+	"isthmus.dev/isthmus/test/kit/fakes"
 )
 
 var protectedPaths = []string{"/admin/keys", "/v1/users:purge", "/café"}
@@ -33,7 +33,7 @@ type front struct {
 func fronts(t *testing.T, servers map[string]string) (all []front) {
 	names := slices.Sorted(maps.Keys(servers))
 	jwt := fmt.Sprintf("{jwtRules: [{issuer: a, jwks: '%s', outputClaimToHeaders: [{header: x-user, claim: sub}]}]}",
-		issuer.Keys(issuer.New(t, "a")))
+		fakes.IssuerKeys(fakes.NewIssuer(t, "a")))
 	common := security("PeerAuthentication", "shop", "both", "{mtls: {mode: PERMISSIVE}}") +
 		security("RequestAuthentication", "isthmus-system", "login", jwt)
 	scene := func(l *lab, pod string) *scene {

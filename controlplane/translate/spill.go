@@ -9,8 +9,8 @@ import (
 	corev3 "github.com/envoyproxy/go-control-plane/envoy/config/core/v3"
 	"google.golang.org/protobuf/proto"
 
-	"isthmus.dev/isthmus/internal/xdsname"
 	"isthmus.dev/isthmus/rule"
+	"isthmus.dev/isthmus/xds/xdsname"
 )
 
 // Spill-over by load is Envoy's weighted least-request balancing, which divides a weight by (active requests + 1)^loadBias.

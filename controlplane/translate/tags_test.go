@@ -7,7 +7,7 @@ import (
 
 	statsv3 "github.com/envoyproxy/go-control-plane/envoy/extensions/access_loggers/stats/v3"
 
-	"isthmus.dev/isthmus/internal/xdsname"
+	"isthmus.dev/isthmus/xds/xdsname"
 )
 
 func TestSplitRestoresJoinedTags(t *testing.T) {

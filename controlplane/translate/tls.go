@@ -12,11 +12,11 @@ import (
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/types/known/anypb"
 
-	"isthmus.dev/isthmus/internal/xdsname"
 	"isthmus.dev/isthmus/mesh"
 	"isthmus.dev/isthmus/rule"
 	"isthmus.dev/isthmus/trust/anchor"
 	"isthmus.dev/isthmus/xds"
+	"isthmus.dev/isthmus/xds/xdsname"
 )
 
 // Secrets a sidecar uses. OwnCertificate is made by the agent and never leaves its pod; so is SystemSecret, the authorities that the

@@ -5,10 +5,9 @@ import (
 	"slices"
 	"strings"
 
-	"isthmus.dev/isthmus/controlplane/internal/istiopeers"
-	"isthmus.dev/isthmus/controlplane/internal/tlsgap"
 	"isthmus.dev/isthmus/mesh"
 	"isthmus.dev/isthmus/rule"
+	"isthmus.dev/isthmus/rule/admission"
 )
 
 // tlsDemand returns this cluster's TLS settings for a port and subset, or nil if they allow plaintext.
@@ -32,10 +31,10 @@ func (d Destination) onlyMeshedAt(e *Exporter) bool {
 }
 
 // meshed reports whether clients use mTLS with a workload.
-func (s Self) meshed(w *mesh.Workload) bool { return !w.Bare || s.istio != "" && istiopeers.Is(w) }
+func (s Self) meshed(w *mesh.Workload) bool { return !w.Bare || s.istio != "" && admission.IsIstio(w) }
 
 // TLSGaps returns the servers at which the TLS modes of the rules cannot be met, with or without strictGuards.
-func (h *Host) TLSGaps(rules rule.Effective) (out []tlsgap.Gap) {
+func (h *Host) TLSGaps(rules rule.Effective) (out []TLSGap) {
 	for _, p := range h.Ports {
 		for _, subset := range rules.Subsets() {
 			t := h.tlsDemand(rules, p, subset)
@@ -44,11 +43,11 @@ func (h *Host) TLSGaps(rules rule.Effective) (out []tlsgap.Gap) {
 			}
 			if subset == "" && h.Outside != nil && h.Outside.KeepsDestination {
 				for _, r := range h.Outside.Ranges {
-					out = append(out, tlsgap.Gap{Demand: t, Server: r.String(), Prefix: r, Port: p.Number, Shared: !r.IsSingleIP()})
+					out = append(out, TLSGap{Demand: t, Server: r.String(), Prefix: r, Port: p.Number, Shared: !r.IsSingleIP()})
 				}
 			}
 			if address, meshed := h.MeshedAddress(rules, p, subset); meshed {
-				out = append(out, tlsgap.Gap{Demand: t, Server: string(h.Name), UnlessMeshed: address})
+				out = append(out, TLSGap{Demand: t, Server: string(h.Name), UnlessMeshed: address})
 				continue
 			}
 			for i := range h.Exporters {
@@ -59,24 +58,24 @@ func (h *Host) TLSGaps(rules rule.Effective) (out []tlsgap.Gap) {
 	return out
 }
 
-func (h *Host) gapsOf(e *Exporter, p mesh.Port, part selector, t *rule.ClientTLS) (out []tlsgap.Gap) {
+func (h *Host) gapsOf(e *Exporter, p mesh.Port, part selector, t *rule.ClientTLS) (out []TLSGap) {
 	has := func(zone string, labels map[string]string) bool {
 		return inSubset(part.subset, e.Cluster, mesh.Locality{Region: e.Region, Zone: zone}, labels)
 	}
-	plaintext := func(s mesh.Slot) bool { return istiopeers.Plaintext(s) && has(s.Zone, s.Labels) }
+	plaintext := func(s mesh.Slot) bool { return admission.IstioPlaintext(s) && has(s.Zone, s.Labels) }
 	direct := !h.ClusterSet && e.Local != nil && e.Local.Headless && part.subset == nil
 	switch {
 	case t.Encrypts() && !direct: // the Envoy cluster originates TLS
 	case h.Plain():
-		out = append(out, tlsgap.Gap{Demand: t, Server: string(h.Name)})
+		out = append(out, TLSGap{Demand: t, Server: string(h.Name)})
 	case e.Remote != nil && slices.ContainsFunc(e.Remote.Slots, plaintext):
-		out = append(out, tlsgap.Gap{Demand: t, Server: "pods of " + string(h.Name) + " in cluster " + string(e.Cluster)})
+		out = append(out, TLSGap{Demand: t, Server: "pods of " + string(h.Name) + " in cluster " + string(e.Cluster)})
 	case e.Backends != nil && e.Backends.Bare:
 		for _, w := range e.Backends.Instances {
 			if h.Self.meshed(w) || !w.Address.IsValid() || !has(w.Zone, w.Labels) {
 				continue
 			}
-			gap := tlsgap.Gap{Demand: t, Server: w.Name.Name + " of " + string(h.Name)}
+			gap := TLSGap{Demand: t, Server: w.Name.Name + " of " + string(h.Name)}
 			if direct {
 				gap.Shared = w.HostNetwork || w.Node == ""
 				gap.Prefix, gap.Port = netip.PrefixFrom(w.Address, w.Address.BitLen()), w.TargetPort(p)

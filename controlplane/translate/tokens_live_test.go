@@ -15,8 +15,8 @@ import (
 	"time"
 
 	. "isthmus.dev/isthmus/controlplane/translate"
-	"isthmus.dev/isthmus/internal/issuer"
 	"isthmus.dev/isthmus/mesh"
+	"isthmus.dev/isthmus/test/kit/fakes"
 )
 
 // TestTokens: what a real Envoy makes of tokens, and of the policies that ask for them.
@@ -26,11 +26,11 @@ func TestTokens(t *testing.T) {
 	app := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) { _ = json.NewEncoder(w).Encode(r.Header) }))
 	defer app.Close()
 	l.apps = map[uint32]string{httpPort: strings.TrimPrefix(app.URL, "http://")}
-	bank, partner, thief := issuer.New(t, "a"), issuer.New(t, "b"), issuer.New(t, "a")
+	bank, partner, thief := fakes.NewIssuer(t, "a"), fakes.NewIssuer(t, "b"), fakes.NewIssuer(t, "a")
 	rules := fmt.Sprintf(`{jwtRules: [{issuer: "https://bank.example/x", audiences: [web, app], jwks: '%s', outputPayloadToHeader: x-payload,
 		outputClaimToHeaders: [{header: X-Plan, claim: plan.name}], spaceDelimitedClaims: [roles]},
 		{issuer: partner, jwks: '%[2]s', fromHeaders: [{name: X-Token, prefix: "JWT "}], fromParams: [t], fromCookies: [c], forwardOriginalToken: true},
-		{issuer: partner, audiences: [old], jwks: '%[2]s'}, {issuer: away, jwksUri: 'https://away.example/keys'}]}`, issuer.Keys(bank), issuer.Keys(partner))
+		{issuer: partner, audiences: [old], jwks: '%[2]s'}, {issuer: away, jwksUri: 'https://away.example/keys'}]}`, fakes.IssuerKeys(bank), fakes.IssuerKeys(partner))
 	west := l.cluster("west", l.podIP(1))
 	west.Config.Rules = compiled(t, security("PeerAuthentication", "shop", "both", "{mtls: {mode: PERMISSIVE}}")+
 		security("RequestAuthentication", "shop", "tokens", rules)+

@@ -10,7 +10,7 @@ import (
 	"google.golang.org/protobuf/types/known/emptypb"
 
 	"isthmus.dev/isthmus/controlplane/allocate"
-	"isthmus.dev/isthmus/controlplane/trace"
+	"isthmus.dev/isthmus/controlplane/telemetry/trace"
 	. "isthmus.dev/isthmus/controlplane/translate"
 	"isthmus.dev/isthmus/mesh"
 	"isthmus.dev/isthmus/mesh/traffic"

@@ -11,8 +11,8 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"isthmus.dev/isthmus/controlplane/translate"
-	"isthmus.dev/isthmus/internal/tunnels"
 	"isthmus.dev/isthmus/mesh"
+	"isthmus.dev/isthmus/mesh/tunnels"
 	"isthmus.dev/isthmus/xds"
 )
 

@@ -1,9 +1,8 @@
 package translate
 
 import (
-	"isthmus.dev/isthmus/controlplane/internal/eligibility"
-	"isthmus.dev/isthmus/internal/boundary"
 	"isthmus.dev/isthmus/mesh"
+	"isthmus.dev/isthmus/rule/eligibility"
 )
 
 // Verdicts reports for each of Host.Exporters whether it may take the traffic of a client in a zone.
@@ -12,14 +11,14 @@ func (d Destination) Verdicts(zone string) []eligibility.Verdict {
 }
 
 // within returns the verdicts under some boundaries.
-func (r ranking) within(d Destination, limits boundary.List) []eligibility.Verdict {
+func (r ranking) within(d Destination, limits mesh.Boundaries) []eligibility.Verdict {
 	if len(limits) == 0 {
 		return r.verdicts
 	}
 	return r.judge(d, limits)
 }
 
-func (r ranking) judge(d Destination, limits boundary.List) []eligibility.Verdict {
+func (r ranking) judge(d Destination, limits mesh.Boundaries) []eligibility.Verdict {
 	h, selected := r.host, selectorOf(d.Rules, d.Subset)
 	q := eligibility.Query{Edge: h.edge, Plaintext: h.staysLocal(d.Rules, d.Port, d.Subset), Port: d.Port.Number, Limits: limits}
 	q.Subset = func(c mesh.ClusterName, at mesh.Locality, labels map[string]string) bool {

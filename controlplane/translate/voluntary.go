@@ -3,9 +3,9 @@ package translate
 import (
 	"slices"
 
-	"isthmus.dev/isthmus/internal/admission"
 	"isthmus.dev/isthmus/mesh"
 	"isthmus.dev/isthmus/rule"
+	"isthmus.dev/isthmus/rule/admission"
 )
 
 // A drain and spill-over move traffic that works, so they avoid exporters whose policies may deny the client.

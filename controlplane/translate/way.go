@@ -6,11 +6,10 @@ import (
 	"slices"
 	"strings"
 
-	"isthmus.dev/isthmus/controlplane/internal/owners"
-	"isthmus.dev/isthmus/internal/envoyfilter"
-	"isthmus.dev/isthmus/internal/hostowners"
+	"isthmus.dev/isthmus/controlplane/world/owners"
 	"isthmus.dev/isthmus/mesh"
 	"isthmus.dev/isthmus/rule"
+	"isthmus.dev/isthmus/rule/envoyfilter"
 )
 
 // Way is one way in at an ingress gateway: a server that ends TLS or lets it through, or all others of one port.
@@ -40,7 +39,7 @@ type Way struct {
 	misdirected, unrouted []string
 	// owners are those of the hosts on its port.
 	owners *owners.Port
-	rights hostowners.Gateway
+	rights rule.OwnedGateway
 	// extensions, lax and unlisted are set by [Extend]. unlisted are the hosts without a site, for which inserted filters run too.
 	extensions envoyfilter.Applied
 	lax        bool
@@ -124,7 +123,7 @@ type assembly struct {
 	ways      []*Way
 	refused   []Refused
 	owners    owners.Gateway
-	rights    hostowners.Gateway
+	rights    rule.OwnedGateway
 	plaintext map[*owners.Port]*Way // shared by all plaintext servers of a port
 	sites     map[siteOf]int
 	bound     map[boundAt]int // indexes into the Routes of sites

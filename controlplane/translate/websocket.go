@@ -13,11 +13,11 @@ import (
 	inputv3 "github.com/envoyproxy/go-control-plane/envoy/type/matcher/v3"
 	"google.golang.org/protobuf/types/known/anypb"
 
-	"isthmus.dev/isthmus/internal/xdsname"
 	"isthmus.dev/isthmus/rule"
+	"isthmus.dev/isthmus/xds/xdsname"
 )
 
-// A WebSocket uses the twin of its route's Envoy cluster, which the agent makes on request (proxy/internal/websocket). A virtual
+// A WebSocket uses the twin of its route's Envoy cluster, which the agent makes on request (proxy/rewrite/websocket). A virtual
 // host has a copy of its routes for GET that leads to the twins, and a filter holds the handshake while Envoy requests one.
 
 // twinTimeout outlasts the 15 s for which another cluster may warm. Envoy requests no cluster meanwhile.

@@ -8,12 +8,11 @@ import (
 	httpv3 "github.com/envoyproxy/go-control-plane/envoy/extensions/upstreams/http/v3"
 	"google.golang.org/protobuf/types/known/structpb"
 
-	"isthmus.dev/isthmus/internal/flowcontrol"
-	"isthmus.dev/isthmus/internal/ping"
-	"isthmus.dev/isthmus/internal/xdsname"
 	"isthmus.dev/isthmus/mesh"
 	"isthmus.dev/isthmus/rule"
 	"isthmus.dev/isthmus/rule/resilience"
+	"isthmus.dev/isthmus/xds/tuning"
+	"isthmus.dev/isthmus/xds/xdsname"
 )
 
 // reach is how far the endpoints of an Envoy cluster can be. Envoy has one set of HTTP/2 options for all of them.
@@ -27,12 +26,12 @@ type reach struct {
 // reachOf gives the wide window only to an Envoy cluster without local endpoints, or where a DestinationRule requests it.
 func (h *Host) reachOf(of []mesh.ClusterName, pinged bool, rules rule.Effective) reach {
 	remote := h.anyRemote(of)
-	r := reach{window: flowcontrol.LocalWindow, lasting: pinged && remote}
+	r := reach{window: tuning.LocalWindow, lasting: pinged && remote}
 	switch {
 	case rules.WideWindow() || remote && !slices.Contains(of, h.Self.Cluster):
-		r.window = flowcontrol.WideWindow
+		r.window = tuning.WideWindow
 	case remote:
-		r.window = flowcontrol.MeshWindow
+		r.window = tuning.MeshWindow
 	}
 	return r
 }
@@ -42,7 +41,7 @@ func (h *Host) anyRemote(of []mesh.ClusterName) bool {
 }
 
 // shortQueue is for an Envoy cluster whose requests may cross a slow link.
-var shortQueue = rule.Encode(&clusterv3.Cluster{PerConnectionBufferLimitBytes: u32(flowcontrol.LinkBuffer)})
+var shortQueue = rule.Encode(&clusterv3.Cluster{PerConnectionBufferLimitBytes: u32(tuning.LinkBuffer)})
 
 // wideMark tells the agent that a DestinationRule has chosen the window.
 var wideMark = rule.Encode(&clusterv3.Cluster{Metadata: &corev3.Metadata{FilterMetadata: map[string]*structpb.Struct{xdsname.WideKey: {}}}})
@@ -50,7 +49,7 @@ var wideMark = rule.Encode(&clusterv3.Cluster{Metadata: &corev3.Metadata{FilterM
 // defaultPools are the default pool for each reach.
 var defaultPools = func() map[reach]*rule.Part {
 	pools := map[reach]*rule.Part{}
-	for _, window := range []uint32{flowcontrol.LocalWindow, flowcontrol.MeshWindow, flowcontrol.WideWindow} {
+	for _, window := range []uint32{tuning.LocalWindow, tuning.MeshWindow, tuning.WideWindow} {
 		for _, r := range []reach{{window, false}, {window, true}} {
 			pools[r] = r.adjust(defaultPool)
 		}
@@ -77,15 +76,15 @@ func (r reach) adjust(pool *rule.Part) *rule.Part {
 	limited := slices.ContainsFunc(c.GetCircuitBreakers().GetThresholds(), func(t *clusterv3.CircuitBreakers_Thresholds) bool {
 		return t.GetMaxConnections().GetValue() != resilience.Unlimited
 	})
-	if r.window == flowcontrol.WideWindow {
-		flowcontrol.Widen(http2, !limited)
+	if r.window == tuning.WideWindow {
+		tuning.Widen(http2, !limited)
 	}
-	flowcontrol.Narrow(http2, r.window)
-	if k := http2.ConnectionKeepalive; r.lasting && ping.IsDefault(k) {
-		k.Interval = duration(max(k.Interval.AsDuration(), ping.RemoteInterval))
-		k.Timeout = duration(ping.RemoteTimeout)
+	tuning.Narrow(http2, r.window)
+	if k := http2.ConnectionKeepalive; r.lasting && tuning.IsDefaultPing(k) {
+		k.Interval = duration(max(k.Interval.AsDuration(), tuning.RemotePingInterval))
+		k.Timeout = duration(tuning.RemotePingTimeout)
 		if common := options.CommonHttpProtocolOptions; pool.Idle == 0 && common.IdleTimeout.AsDuration() > 0 { // no rule sets it
-			common.IdleTimeout = duration(max(common.IdleTimeout.AsDuration(), ping.RemoteIdle))
+			common.IdleTimeout = duration(max(common.IdleTimeout.AsDuration(), tuning.RemoteIdle))
 		}
 	}
 	c.TypedExtensionProtocolOptions[resilience.HTTPOptions] = pack(options)

@@ -8,9 +8,9 @@ import (
 	"reflect"
 	"slices"
 
-	"isthmus.dev/isthmus/controlplane/internal/istiopeers"
 	"isthmus.dev/isthmus/mesh"
 	"isthmus.dev/isthmus/mesh/traffic"
+	"isthmus.dev/isthmus/rule/admission"
 )
 
 // joinDialled finds where workloads are called by their own addresses, if a headless service was touched. It costs what the headless
@@ -82,7 +82,7 @@ func (s *state) dialledEndpoints(services []mesh.ServiceName) iter.Seq[dialledEn
 		for _, name := range services {
 			service := s.Services.At(name)
 			for _, w := range s.Backends.At(name).Instances {
-				if w.Bare && (s.istioDomain() == "" || !istiopeers.Is(w)) || !w.Address.IsValid() {
+				if w.Bare && (s.istioDomain() == "" || !admission.IsIstio(w)) || !w.Address.IsValid() {
 					continue
 				}
 				claim := s.endpointClaim(service, w)

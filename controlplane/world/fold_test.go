@@ -12,7 +12,7 @@ import (
 	"github.com/google/go-cmp/cmp/cmpopts"
 	"pgregory.net/rapid"
 
-	"isthmus.dev/isthmus/internal/pmap"
+	"isthmus.dev/isthmus/internal/immutable"
 	"isthmus.dev/isthmus/mesh"
 	"isthmus.dev/isthmus/rule"
 )
@@ -189,7 +189,7 @@ type plain struct {
 	Zones     []string
 }
 
-func values[K comparable, V any](m pmap.Map[K, V]) map[K]V {
+func values[K comparable, V any](m immutable.Map[K, V]) map[K]V {
 	out := map[K]V{}
 	for k, v := range m.All() {
 		out[k] = *v

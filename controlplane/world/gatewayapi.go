@@ -9,9 +9,8 @@ import (
 	"strings"
 
 	"isthmus.dev/isthmus/config"
-	"isthmus.dev/isthmus/controlplane/internal/aliases"
-	"isthmus.dev/isthmus/controlplane/internal/attach"
-	"isthmus.dev/isthmus/internal/pmap"
+	"isthmus.dev/isthmus/controlplane/world/attach"
+	"isthmus.dev/isthmus/internal/immutable"
 	"isthmus.dev/isthmus/mesh"
 	"isthmus.dev/isthmus/rule"
 )
@@ -68,7 +67,7 @@ func (s *Snapshot) ListenerSecrets(gateway *mesh.Workload) (names []string) {
 }
 
 // with returns a map with one key set, or deleted for nil. It is the same map if that changes nothing.
-func with[K comparable, V any](m pmap.Map[K, V], key K, value *V) pmap.Map[K, V] {
+func with[K comparable, V any](m immutable.Map[K, V], key K, value *V) immutable.Map[K, V] {
 	switch {
 	case reflect.DeepEqual(m.At(key), value):
 		return m
@@ -105,11 +104,11 @@ func (f *folding) setGatewayAPI(name mesh.ObjectName, was, is *rule.Object) {
 	if next.Grant == nil && (was == nil || was.Grant == nil) {
 		return
 	}
-	had := cmp.Or(api.Grants.At(name.Namespace), &pmap.Map[string, rule.Grant]{})
+	had := cmp.Or(api.Grants.At(name.Namespace), &immutable.Map[string, rule.Grant]{})
 	if grants := with(*had, name.Name, next.Grant); grants.Len() == 0 {
 		api.Grants = api.Grants.With(nil, name.Namespace)
 	} else if !grants.Same(*had) {
-		api.Grants = api.Grants.With(map[string]*pmap.Map[string, rule.Grant]{name.Namespace: &grants})
+		api.Grants = api.Grants.With(map[string]*immutable.Map[string, rule.Grant]{name.Namespace: &grants})
 	}
 }
 
@@ -151,7 +150,7 @@ func (f *folding) joinGatewayAPI() {
 			}
 		}
 	}
-	for _, alias := range aliases.Changed(old.Aliases, now.Aliases) {
+	for _, alias := range attach.ChangedAliases(old.Aliases, now.Aliases) {
 		if senders, ok := f.senders.Get(alias); ok {
 			for name := range senders.Keys() {
 				routes[name] = true
@@ -211,9 +210,9 @@ func (f *folding) linkSets(changed map[mesh.ObjectName]bool, namespaces map[stri
 	return *api
 }
 
-func changedKeys[K comparable, V any](old, now pmap.Map[K, V]) map[K]bool {
+func changedKeys[K comparable, V any](old, now immutable.Map[K, V]) map[K]bool {
 	return maps.Collect(func(yield func(K, bool) bool) {
-		for key := range pmap.Diff(old, now) {
+		for key := range immutable.Diff(old, now) {
 			yield(key, true)
 		}
 	})

@@ -5,7 +5,7 @@ import (
 	"slices"
 
 	"isthmus.dev/isthmus/config"
-	"isthmus.dev/isthmus/internal/pmap"
+	"isthmus.dev/isthmus/internal/immutable"
 	"isthmus.dev/isthmus/mesh"
 )
 
@@ -58,7 +58,7 @@ func (s *Snapshot) globalByDefault() bool { return s.Mesh != nil && s.Mesh.Globa
 // joinGlobal updates Global for the services that have changed, and for all imports if a default has.
 func (f *folding) joinGlobal() {
 	s, due := &f.state, maps.Clone(f.redefined)
-	for name := range pmap.Diff(f.old.Imports, s.Imports) {
+	for name := range immutable.Diff(f.old.Imports, s.Imports) {
 		due[name] = true
 	}
 	namespacesChanged := !f.old.GatewayAPI.Namespaces.Same(s.GatewayAPI.Namespaces)

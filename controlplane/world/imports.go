@@ -5,7 +5,7 @@ import (
 	"reflect"
 	"slices"
 
-	"isthmus.dev/isthmus/federation/clusterset"
+	"isthmus.dev/isthmus/federation/catalog"
 	"isthmus.dev/isthmus/mesh"
 )
 
@@ -32,9 +32,9 @@ func (f *folding) joinImports() map[mesh.ServiceName]bool {
 			break
 		}
 		done[name] = true
-		i := clusterset.Merge(name, s.exporters(name))
+		i := catalog.MergeImport(name, s.exporters(name))
 		if i != nil {
-			i.Resolution = clusterset.Resolve(i, s.Identity)
+			i.Resolution = catalog.ResolveImport(i, s.Identity)
 			s.addAdmissions(i)
 		}
 		old, had := imports.Get(name)
@@ -53,11 +53,11 @@ func (f *folding) joinImports() map[mesh.ServiceName]bool {
 }
 
 // exporters are those that export a service to this cluster and may, in document order.
-func (s *state) exporters(name mesh.ServiceName) []clusterset.Part {
+func (s *state) exporters(name mesh.ServiceName) []catalog.ImportPart {
 	if s.Identity == nil || name.Validate() != nil || mesh.CheckSNI(name.ClusterSetHost()) != nil {
 		return nil // no server name could carry it
 	}
-	var parts []clusterset.Part
+	var parts []catalog.ImportPart
 	for i := range s.Identity.Members {
 		m := &s.Identity.Members[i]
 		if !m.Grants(name.Namespace) {
@@ -66,7 +66,7 @@ func (s *state) exporters(name mesh.ServiceName) []clusterset.Part {
 		if m.Name == s.Identity.Self {
 			if service := s.Services.At(name); service != nil && service.Export != nil {
 				placed := s.Placements.At(name)
-				parts = append(parts, clusterset.Part{
+				parts = append(parts, catalog.ImportPart{
 					Cluster: m.Name, Region: m.Region, Local: service, Served: placed != nil && placed.Served, Drained: s.Drained,
 				})
 			}
@@ -75,7 +75,7 @@ func (s *state) exporters(name mesh.ServiceName) []clusterset.Part {
 		if c := s.Remote.At(m.Name); c != nil {
 			if service := c.Services[name]; service != nil && mesh.Admits(service.To, s.Identity.Self) {
 				demoted, withdrawn := s.Mesh.UnreachablePolicy().Apply(c)
-				parts = append(parts, clusterset.Part{
+				parts = append(parts, catalog.ImportPart{
 					Cluster: m.Name, Region: m.Region, Remote: service, Served: service.Served,
 					Lost: demoted, Withdrawn: withdrawn, Drained: c.Drained, LatencyBand: c.LatencyBand,
 				})

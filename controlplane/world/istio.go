@@ -5,8 +5,8 @@ import (
 	"maps"
 	"slices"
 
-	"isthmus.dev/isthmus/controlplane/internal/istiopeers"
 	"isthmus.dev/isthmus/mesh"
+	"isthmus.dev/isthmus/rule/admission"
 )
 
 // joinIstio adds the setting trustIstio to the identity by which proxies are served. A setting that conflicts with the
@@ -19,7 +19,7 @@ func (f *folding) joinIstio() {
 	next := *s.Identity
 	next.IstioDomain, next.IstioPEM, next.IstioGateways = "", nil, nil
 	if s.Mesh != nil && s.Mesh.Istio != nil {
-		if anchors, err := istiopeers.Anchors(s.Mesh.Istio, &next); err == nil {
+		if anchors, err := admission.IstioAnchors(s.Mesh.Istio, &next); err == nil {
 			next.IstioDomain, next.IstioPEM, next.IstioGateways = mesh.TrustDomain(s.Mesh.Istio.Domain), anchors, s.Mesh.IstioGateways
 		}
 	}
@@ -51,7 +51,7 @@ func (s *state) bridged(service *mesh.Service, b *mesh.Backends) map[mesh.Worklo
 	}
 	out := map[mesh.WorkloadName]bool{}
 	for _, w := range b.Instances {
-		if istiopeers.Is(w) {
+		if admission.IsIstio(w) {
 			out[w.Name] = true
 		}
 	}

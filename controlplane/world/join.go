@@ -8,7 +8,7 @@ import (
 
 	"isthmus.dev/isthmus/config"
 	"isthmus.dev/isthmus/controlplane/allocate"
-	"isthmus.dev/isthmus/internal/shallow"
+	"isthmus.dev/isthmus/internal/immutable"
 	"isthmus.dev/isthmus/mesh"
 )
 
@@ -73,7 +73,7 @@ func identity(trust, last *mesh.Trust) *mesh.Trust {
 func (f *folding) changed() bool {
 	before := f.old.Snapshot
 	before.Remote = f.state.Remote
-	return f.trust || !shallow.Equal(before, f.state.Snapshot)
+	return f.trust || !immutable.ShallowEqual(before, f.state.Snapshot)
 }
 
 // define puts services together with their exports.

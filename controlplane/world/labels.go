@@ -1,7 +1,7 @@
 package world
 
 import (
-	"isthmus.dev/isthmus/internal/pmap"
+	"isthmus.dev/isthmus/internal/immutable"
 	"isthmus.dev/isthmus/mesh"
 )
 
@@ -9,13 +9,13 @@ import (
 type pair struct{ namespace, key, value string }
 
 // set holds names; its values say nothing.
-type set[K comparable] = pmap.Map[K, struct{}]
+type set[K comparable] = immutable.Map[K, struct{}]
 
 var present = new(struct{})
 
 // labels finds names by a label: of workloads all that have it, of services those whose selector is filed under it. The
 // join of services and workloads looks at those that share a label, never at all of a namespace.
-type labels[K comparable] struct{ by pmap.Map[pair, set[K]] }
+type labels[K comparable] struct{ by immutable.Map[pair, set[K]] }
 
 // at gives the names under a pair.
 func (l labels[K]) at(p pair) set[K] {
@@ -28,13 +28,13 @@ func (l labels[K]) at(p pair) set[K] {
 // filing is a change of labels in several steps.
 type filing[K comparable] struct {
 	labels labels[K]
-	open   map[pair]*pmap.Edit[K, struct{}]
+	open   map[pair]*immutable.Edit[K, struct{}]
 }
 
-func (f *filing[K]) edit(p pair) *pmap.Edit[K, struct{}] {
+func (f *filing[K]) edit(p pair) *immutable.Edit[K, struct{}] {
 	if f.open[p] == nil {
 		if f.open == nil {
-			f.open = map[pair]*pmap.Edit[K, struct{}]{}
+			f.open = map[pair]*immutable.Edit[K, struct{}]{}
 		}
 		f.open[p] = f.labels.at(p).Edit()
 	}

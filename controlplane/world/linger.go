@@ -5,7 +5,7 @@ import (
 	"slices"
 	"strings"
 
-	"isthmus.dev/isthmus/internal/pmap"
+	"isthmus.dev/isthmus/internal/immutable"
 	"isthmus.dev/isthmus/mesh"
 	"isthmus.dev/isthmus/xds"
 )
@@ -90,7 +90,7 @@ func pass(s state) (next state, changed bool) {
 	return s, changed || !s.Lingering.Same(before)
 }
 
-func remember(left *pmap.Edit[mesh.ServiceName, leavers], lingering *pmap.Edit[mesh.ServiceName, mesh.Lingering], name mesh.ServiceName, who leavers) {
+func remember(left *immutable.Edit[mesh.ServiceName, leavers], lingering *immutable.Edit[mesh.ServiceName, mesh.Lingering], name mesh.ServiceName, who leavers) {
 	if len(who) == 0 {
 		left.Drop(name)
 		lingering.Drop(name)

@@ -8,8 +8,8 @@ import (
 	"slices"
 	"strings"
 
-	"isthmus.dev/isthmus/internal/istiotrust"
 	"isthmus.dev/isthmus/mesh"
+	"isthmus.dev/isthmus/rule/istiotrust"
 )
 
 // setEndpoints files who is behind a service whose endpoints are told.

@@ -4,8 +4,7 @@ import (
 	"cmp"
 	"slices"
 
-	"isthmus.dev/isthmus/internal/pmap"
-	"isthmus.dev/isthmus/internal/sortedlist"
+	"isthmus.dev/isthmus/internal/immutable"
 	"isthmus.dev/isthmus/mesh"
 	"isthmus.dev/isthmus/rule"
 )
@@ -56,7 +55,7 @@ func (f *folding) joinLists() {
 	}
 	for gateway, of := range f.lists.routes {
 		f.front(gateway, func(front *rule.Front) {
-			front.Routes = sortedlist.Apply(front.Routes, of, func(g *rule.Gated) mesh.ObjectName { return g.Object },
+			front.Routes = immutable.ApplySorted(front.Routes, of, func(g *rule.Gated) mesh.ObjectName { return g.Object },
 				func(a, b *rule.Gated) int { return compareObjects(a.Object, b.Object) })
 		})
 	}
@@ -74,7 +73,7 @@ func (f *folding) joinLists() {
 	}
 }
 
-func putOrDrop[K comparable, V any](edit *pmap.Edit[K, V], key K, value *V) {
+func putOrDrop[K comparable, V any](edit *immutable.Edit[K, V], key K, value *V) {
 	if value == nil {
 		edit.Drop(key)
 	} else {
@@ -90,7 +89,7 @@ func (f *folding) joinClaim(claim string, of map[objectAt]*mesh.Service) {
 	if known, ok := f.entries.Get(claim); ok {
 		had = *known
 	}
-	next := sortedlist.Apply(had, of, entryKey, olderEntry)
+	next := immutable.ApplySorted(had, of, entryKey, olderEntry)
 	for _, s := range slices.Concat(had, next) {
 		f.redefined[s.Name] = true
 	}
@@ -110,7 +109,7 @@ func rewritten[R any](list []rule.Written[R], of map[objectAt]*R, claim func(*R)
 		}
 	}
 	changed := func(w rule.Written[R]) bool { _, ok := of[objectAt{claim(w.Rule).Object, w.Under}]; return ok }
-	return sortedlist.Replace(list, changed, add, func(a, b rule.Written[R]) int {
+	return immutable.ReplaceSorted(list, changed, add, func(a, b rule.Written[R]) int {
 		return cmp.Or(mesh.CompareClaims("", claim(a.Rule), claim(b.Rule)), cmp.Compare(a.Under, b.Under))
 	})
 }

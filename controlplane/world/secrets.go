@@ -4,13 +4,13 @@ import (
 	"reflect"
 	"slices"
 
-	"isthmus.dev/isthmus/internal/pmap"
+	"isthmus.dev/isthmus/internal/immutable"
 	"isthmus.dev/isthmus/mesh"
 	"isthmus.dev/isthmus/rule"
 )
 
 // SecretStates are the Kubernetes Secrets that one reader has read, by name.
-type SecretStates = pmap.Map[string, mesh.SecretState]
+type SecretStates = immutable.Map[string, mesh.SecretState]
 
 // SecretsOf returns what a [mesh.Workload.SecretReader] has read.
 func (s *Snapshot) SecretsOf(reader mesh.WorkloadName) SecretStates {
@@ -51,7 +51,7 @@ func (s *Snapshot) SecretNames(gateway *mesh.Workload) []string {
 
 // Certificates returns the stored credentials, and those of the Kubernetes Secrets in use. Where readers disagree about a
 // Secret, it has the certificate that expires first.
-func (s *Snapshot) Certificates() pmap.Map[mesh.CredentialName, mesh.Credential] {
+func (s *Snapshot) Certificates() immutable.Map[mesh.CredentialName, mesh.Credential] {
 	all := s.Credentials.Edit()
 	for _, states := range s.Secrets.All() {
 		for _, state := range states.All() {

@@ -6,7 +6,7 @@ import (
 	"reflect"
 	"slices"
 
-	"isthmus.dev/isthmus/controlplane/internal/owners"
+	"isthmus.dev/isthmus/controlplane/world/owners"
 	"isthmus.dev/isthmus/mesh"
 )
 

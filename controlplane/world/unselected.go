@@ -3,7 +3,7 @@ package world
 import (
 	"slices"
 
-	"isthmus.dev/isthmus/internal/pmap"
+	"isthmus.dev/isthmus/internal/immutable"
 	"isthmus.dev/isthmus/mesh"
 )
 
@@ -11,8 +11,8 @@ import (
 // not known yet, were relabelled, or are listed by hand. The label index does not lead from such a pod to the service, whose
 // backends still depend on it. Most services have none.
 type unselected struct {
-	pods     pmap.Map[mesh.ServiceName, []mesh.WorkloadName]
-	services pmap.Map[mesh.WorkloadName, set[mesh.ServiceName]]
+	pods     immutable.Map[mesh.ServiceName, []mesh.WorkloadName]
+	services immutable.Map[mesh.WorkloadName, set[mesh.ServiceName]]
 }
 
 // selects reports whether a service's selector matches a pod, which may be nil.

@@ -4,7 +4,7 @@ import (
 	"iter"
 	"slices"
 
-	"isthmus.dev/isthmus/internal/pmap"
+	"isthmus.dev/isthmus/internal/immutable"
 	"isthmus.dev/isthmus/mesh"
 	"isthmus.dev/isthmus/rule"
 )
@@ -54,7 +54,7 @@ func (f *folding) joinRules() {
 	s.written = f.rules.Map()
 	due, changed := map[mesh.Host]bool{}, map[string]bool{}
 	wildcards := s.wildcards.Edit()
-	for host := range pmap.Diff(f.old.written, s.written) {
+	for host := range immutable.Diff(f.old.written, s.written) {
 		if due[host] = true; !rule.IsWildcard(host) {
 			continue
 		}
@@ -98,7 +98,7 @@ func (f *folding) joinImportRules() {
 		return
 	}
 	due := map[mesh.Host]bool{}
-	for name := range pmap.Diff(f.old.Imports, s.Imports) {
+	for name := range immutable.Diff(f.old.Imports, s.Imports) {
 		if f.old.Imports.At(name) == nil || s.Imports.At(name) == nil {
 			due[name.ClusterSetHost()] = true
 		}

@@ -6,7 +6,7 @@ import (
 
 	"pgregory.net/rapid"
 
-	"isthmus.dev/isthmus/internal/pmap"
+	"isthmus.dev/isthmus/internal/immutable"
 	"isthmus.dev/isthmus/mesh"
 	"isthmus.dev/isthmus/rule"
 )
@@ -58,7 +58,7 @@ func TestWildcardChangesOnlyCoveredHosts(t *testing.T) {
 	ledger := mesh.ServiceName{Namespace: "bank", Name: "ledger"}
 	before := Folded{}.Apply(setService(ratings, nil), setService(ledger, nil), setPolicy("istio-system", "all", "*.local"))
 	after := before.Apply(setPolicy("shop", "all", "*.shop.svc.cluster.local"), setService(ledger, map[string]string{"app": "ledger"}))
-	got := slices.Sorted(pmap.Diff(before.Snapshot().Rules, after.Snapshot().Rules))
+	got := slices.Sorted(immutable.Diff(before.Snapshot().Rules, after.Snapshot().Rules))
 	if want := []mesh.Host{"*.shop.svc.cluster.local", ratings.LocalHost()}; !slices.Equal(got, want) {
 		t.Errorf("rules changed for %q, want %q", got, want)
 	}

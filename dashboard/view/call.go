@@ -3,7 +3,7 @@ package view
 import (
 	"time"
 
-	"isthmus.dev/isthmus/api/tap"
+	"isthmus.dev/isthmus/api/tappb"
 )
 
 // Calls as they happen: those that came since the last of these, the newest last.
@@ -34,7 +34,7 @@ type Call struct {
 }
 
 // CallOf is what isthmus tap prints in a line.
-func CallOf(c *tap.Call) Call {
+func CallOf(c *tappb.Call) Call {
 	out := Call{
 		At: time.UnixMicro(c.GetStartUnixUs()).UTC(), SeenBy: "caller", From: partyOf(c.GetSource()), To: partyOf(c.GetDestination()), Service: c.GetService(),
 		Method: c.GetMethod(), Path: c.GetPath(), GRPC: c.GetGrpc(), Flags: c.GetFlags(), TookMs: float64(c.GetMicroseconds()) / 1000, TraceID: c.GetTraceId(),
@@ -48,7 +48,7 @@ func CallOf(c *tap.Call) Call {
 	return out
 }
 
-func partyOf(p *tap.Party) string {
+func partyOf(p *tappb.Party) string {
 	text := p.GetCluster()
 	for _, part := range []string{p.GetNamespace(), p.GetWorkload()} {
 		if part != "" && text != "" {

@@ -7,7 +7,7 @@ import (
 	"slices"
 	"strings"
 
-	"isthmus.dev/isthmus/api/admin"
+	"isthmus.dev/isthmus/api/adminpb"
 )
 
 // Charts are values over the same time.
@@ -36,7 +36,7 @@ type Line struct {
 }
 
 // ChartOf has at most so many lines, those with the greatest values first, if some are left out.
-func ChartOf(name, expression string, r *admin.QueryResponse, most int) Chart {
+func ChartOf(name, expression string, r *adminpb.QueryResponse, most int) Chart {
 	out := Chart{Name: name, Expression: expression, Lines: []Line{}, Rest: int(r.GetRest()), Warnings: append([]string{}, r.GetWarnings()...)}
 	for _, s := range r.GetSeries() {
 		l := Line{Name: lineName(s.GetLabels(), r.GetSeries()), Labels: s.GetLabels(), Values: make([]*float64, len(s.GetValues()))}
@@ -65,10 +65,10 @@ func (l *Line) greatest() float64 {
 }
 
 // lineName says by which labels a series is another than those beside it: the value of the only one, or all of them.
-func lineName(labels map[string]string, all []*admin.QuerySeries) string {
+func lineName(labels map[string]string, all []*adminpb.QuerySeries) string {
 	var out []string
 	for _, name := range slices.Sorted(maps.Keys(labels)) {
-		if len(all) == 1 || slices.ContainsFunc(all, func(s *admin.QuerySeries) bool { return s.GetLabels()[name] != labels[name] }) {
+		if len(all) == 1 || slices.ContainsFunc(all, func(s *adminpb.QuerySeries) bool { return s.GetLabels()[name] != labels[name] }) {
 			out = append(out, name+"="+labels[name])
 		}
 	}
@@ -92,7 +92,7 @@ type Metric struct {
 }
 
 // MetricsOf keeps their order.
-func MetricsOf(r *admin.ListMetricsResponse) Metrics {
+func MetricsOf(r *adminpb.ListMetricsResponse) Metrics {
 	out := Metrics{[]Metric{}}
 	for _, m := range r.GetMetrics() {
 		out.Items = append(out.Items, Metric{m.GetName(), m.GetType(), m.GetHelp()})

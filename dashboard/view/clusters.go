@@ -4,8 +4,8 @@ import (
 	"cmp"
 	"math"
 
-	"isthmus.dev/isthmus/api/admin"
-	"isthmus.dev/isthmus/internal/health"
+	"isthmus.dev/isthmus/api/adminpb"
+	"isthmus.dev/isthmus/mesh/health"
 )
 
 // Map is who calls whom, cluster by cluster, in the last minute.
@@ -43,9 +43,9 @@ const (
 
 // MapOf puts clusters and the calls between them together. Of many clusters those of one region are told apart. missed are the connections for
 // which the gateway of the cluster that was asked found no server.
-func MapOf(members *admin.ListClustersResponse, calls *admin.StatResponse, edges *admin.EdgesResponse, region string, missed uint64) Map {
+func MapOf(members *adminpb.ListClustersResponse, calls *adminpb.StatResponse, edges *adminpb.EdgesResponse, region string, missed uint64) Map {
 	out := Map{Clusters: []Cluster{}, Grouped: len(members.GetClusters()) > fewClusters}
-	stats := map[string][]*admin.Stat{}
+	stats := map[string][]*adminpb.Stat{}
 	for _, s := range calls.GetStats() {
 		stats[s.GetCluster()] = append(stats[s.GetCluster()], s)
 	}
@@ -83,7 +83,7 @@ func MapOf(members *admin.ListClustersResponse, calls *admin.StatResponse, edges
 func tens(seconds float64) float64 { return math.Floor(seconds/10) * 10 }
 
 // between are the roads between places: clusters, or regions.
-func (m *Map) between(edges *admin.EdgesResponse, region string, missed uint64) ([]Road, int) {
+func (m *Map) between(edges *adminpb.EdgesResponse, region string, missed uint64) ([]Road, int) {
 	place, gone, silent, self := map[string]string{}, map[string]bool{}, map[string]bool{}, ""
 	for _, c := range m.Clusters {
 		place[c.Name], gone[c.Name] = c.Name, c.Health == Down
@@ -109,7 +109,7 @@ func (m *Map) between(edges *admin.EdgesResponse, region string, missed uint64) 
 }
 
 // ConditionOf returns what pages call a member's state, and its health.
-func ConditionOf(m *admin.Cluster) (string, Health) {
+func ConditionOf(m *adminpb.Cluster) (string, Health) {
 	switch condition := health.Condition(m.GetState(), m.GetGatewayUp()); condition {
 	case "ready":
 		return condition, Well

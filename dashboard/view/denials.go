@@ -4,7 +4,7 @@ import (
 	"cmp"
 	"slices"
 
-	"isthmus.dev/isthmus/api/admin"
+	"isthmus.dev/isthmus/api/adminpb"
 )
 
 // denials counts the calls that the mesh itself denied. They are not errors.
@@ -14,7 +14,7 @@ type denials struct {
 	MTLSFailed  uint64 `json:"mtlsFailed,omitempty"`
 }
 
-func (d *denials) deny(more *admin.Denials) {
+func (d *denials) deny(more *adminpb.Denials) {
 	d.Denied += more.GetDenied()
 	d.RateLimited += more.GetRateLimited()
 	d.MTLSFailed += more.GetMtlsFailed()
@@ -33,7 +33,7 @@ type denialCause struct {
 }
 
 // causesOf returns the denials of a service, most frequent first. It adds up the service's workloads.
-func causesOf(namespace, name string, edges *admin.EdgesResponse) []denialCause {
+func causesOf(namespace, name string, edges *adminpb.EdgesResponse) []denialCause {
 	out, places := []denialCause{}, map[denialCause]int{}
 	for _, e := range edges.GetEdges() {
 		if e.GetServiceNamespace() != namespace || e.GetService() != name {

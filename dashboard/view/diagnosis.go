@@ -3,10 +3,10 @@ package view
 import (
 	"strings"
 
-	"isthmus.dev/isthmus/api/admin"
+	"isthmus.dev/isthmus/api/adminpb"
 )
 
-// diagnosis is why a service's calls fail, and what it calls. Its fields are those of [admin.Diagnosis].
+// diagnosis is why a service's calls fail, and what it calls. Its fields are those of [adminpb.Diagnosis].
 type diagnosis struct {
 	Failures     []failureCount `json:"failures"`
 	Dependencies []dependency   `json:"dependencies"`
@@ -43,8 +43,8 @@ type dependency struct {
 }
 
 // SetDiagnosis adds the service's failures and dependencies. from is nil if the control plane is too old to report them.
-func (d *Detail) SetDiagnosis(from *admin.Diagnosis) {
-	cause := func(c *admin.Cause) failureCause {
+func (d *Detail) SetDiagnosis(from *adminpb.Diagnosis) {
+	cause := func(c *adminpb.Cause) failureCause {
 		return failureCause{c.GetReason(), c.GetText(), c.GetStatus(), c.GetFlags()}
 	}
 	d.diagnosis = diagnosis{[]failureCount{}, []dependency{}}

@@ -3,7 +3,7 @@ package view
 import (
 	"time"
 
-	"isthmus.dev/isthmus/api/admin"
+	"isthmus.dev/isthmus/api/adminpb"
 )
 
 // Events are what has happened, the newest first.
@@ -28,7 +28,7 @@ type Event struct {
 const mostEvents = 1000
 
 // EventsOf takes them as they come, the oldest first.
-func EventsOf(all []*admin.Event) Events {
+func EventsOf(all []*adminpb.Event) Events {
 	out := Events{[]Event{}}
 	for i := len(all) - 1; i >= 0 && len(out.Items) < mostEvents; i-- {
 		e := all[i]

@@ -1,6 +1,6 @@
 package view
 
-import "isthmus.dev/isthmus/api/admin"
+import "isthmus.dev/isthmus/api/adminpb"
 
 // Explanation is what becomes of one call, and why.
 type Explanation struct {
@@ -53,7 +53,7 @@ type Endpoint struct {
 }
 
 // ExplanationOf shows an answer.
-func ExplanationOf(r *admin.ExplainResponse) Explanation {
+func ExplanationOf(r *adminpb.ExplainResponse) Explanation {
 	out := Explanation{From: r.GetFrom(), Host: r.GetHost(), Port: r.GetPort(), Path: r.GetPath(), Verdict: r.GetVerdict(), Steps: []Step{}, Shares: []Share{}}
 	out.Warning = r.GetWarning()
 	for _, s := range r.GetSteps() {

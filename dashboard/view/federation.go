@@ -3,7 +3,7 @@ package view
 import (
 	"time"
 
-	"isthmus.dev/isthmus/api/admin"
+	"isthmus.dev/isthmus/api/adminpb"
 )
 
 // Federation is who belongs to it, as the cluster that was asked sees it.
@@ -81,7 +81,7 @@ type Link struct {
 }
 
 // FederationOf puts members, tokens and links together.
-func FederationOf(document string, s *admin.StatusResponse, members *admin.ListClustersResponse, tokens *admin.ListTokensResponse, links *admin.ListLinksResponse) Federation {
+func FederationOf(document string, s *adminpb.StatusResponse, members *adminpb.ListClustersResponse, tokens *adminpb.ListTokensResponse, links *adminpb.ListLinksResponse) Federation {
 	out := Federation{Name: s.GetFederation(), Document: document, Version: s.GetVersion(), Members: []Member{}, Tokens: []Token{}, Links: []Link{}}
 	for _, m := range members.GetClusters() {
 		out.Members = append(out.Members, memberOf(m))
@@ -99,7 +99,7 @@ func FederationOf(document string, s *admin.StatusResponse, members *admin.ListC
 	return out
 }
 
-func memberOf(m *admin.Cluster) Member {
+func memberOf(m *adminpb.Cluster) Member {
 	out := Member{
 		Name: m.GetName(), Role: m.GetRole(), State: m.GetState(), Region: m.GetRegion(), Self: m.GetSelf(), Gateways: append([]string{}, m.GetGateways()...),
 		LastSeenSeconds: m.GetLastSeenSeconds(), Namespaces: append([]string{}, m.GetNamespaces()...), Pulse: pulseOf(m), Via: m.GetVia(),
@@ -120,7 +120,7 @@ func memberOf(m *admin.Cluster) Member {
 	return out
 }
 
-func pulseOf(m *admin.Cluster) *Pulse {
+func pulseOf(m *adminpb.Cluster) *Pulse {
 	p := m.GetPulse()
 	if p == nil {
 		return nil

@@ -1,6 +1,6 @@
 package view
 
-import "isthmus.dev/isthmus/api/admin"
+import "isthmus.dev/isthmus/api/adminpb"
 
 // Forecast is where the calls of now would go after a change. Rates are per second.
 type Forecast struct {
@@ -40,7 +40,7 @@ type NotLetIn struct {
 }
 
 // ForecastOf leaves out what stays as it is.
-func ForecastOf(r *admin.ForecastResponse) Forecast {
+func ForecastOf(r *adminpb.ForecastResponse) Forecast {
 	out := Forecast{[]ForecastCluster{}, []Moved{}, append([]string{}, r.GetUnserved()...), []NotLetIn{}, r.GetRest()}
 	for _, c := range r.GetClusters() {
 		out.Clusters = append(out.Clusters, ForecastCluster{c.GetName(), c.GetBefore(), c.GetAfter(), c.Factor})

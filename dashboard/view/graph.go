@@ -5,7 +5,7 @@ import (
 	"slices"
 	"strings"
 
-	"isthmus.dev/isthmus/api/admin"
+	"isthmus.dev/isthmus/api/adminpb"
 )
 
 // mostNodes limits the size of a graph.
@@ -57,7 +57,7 @@ func (all nodes) add(kind, cluster, namespace, name string) *Node {
 	return all[id]
 }
 
-func (all nodes) source(e *admin.Edge) *Node {
+func (all nodes) source(e *adminpb.Edge) *Node {
 	switch from := e.GetSource(); {
 	case from.GetWorkload() != "":
 		return all.add("workload", from.GetCluster(), from.GetNamespace(), from.GetWorkload())
@@ -69,7 +69,7 @@ func (all nodes) source(e *admin.Edge) *Node {
 
 // destination is the node that an edge leads to. A request that found no endpoint names no cluster; if the service
 // exists in only one, the edge leads there, so that the services of a lost cluster stay in that cluster.
-func (all nodes) destination(e *admin.Edge, places map[serviceKey][]Place) *Node {
+func (all nodes) destination(e *adminpb.Edge, places map[serviceKey][]Place) *Node {
 	cluster, key := e.GetDestination().GetCluster(), serviceKey{e.GetServiceNamespace(), e.GetService()}
 	if cluster == "" && len(places[key]) == 1 {
 		cluster = places[key][0].Cluster
@@ -95,7 +95,7 @@ func (all nodes) destination(e *admin.Edge, places map[serviceKey][]Place) *Node
 
 // GraphOf builds the graph of edges. Known services are in it even without requests; if in is set, only those of that
 // cluster. missed lists the services for which the local east-west gateway found no endpoint.
-func GraphOf(edges *admin.EdgesResponse, known Services, in string, missed *admin.StatResponse) Graph {
+func GraphOf(edges *adminpb.EdgesResponse, known Services, in string, missed *adminpb.StatResponse) Graph {
 	found, all, places := nodes{}, network{}, map[serviceKey][]Place{}
 	for _, s := range known.Items {
 		places[serviceKey{s.Namespace, s.Name}] = s.Places
@@ -110,7 +110,7 @@ func GraphOf(edges *admin.EdgesResponse, known Services, in string, missed *admi
 		to := found.destination(e, places)
 		s := all.add(found.source(e).ID, to.ID, e)
 		s.stale = silent(places[serviceKey{to.Namespace, to.Name}], to.Cluster)
-		s.misses = s.misses || slices.ContainsFunc(missed.GetStats(), func(m *admin.Stat) bool {
+		s.misses = s.misses || slices.ContainsFunc(missed.GetStats(), func(m *adminpb.Stat) bool {
 			return m.GetCalls().GetErrors() > 0 && m.GetCluster() == to.Cluster && m.GetNamespace() == to.Namespace && m.GetName() == to.Name
 		})
 	}
@@ -127,7 +127,7 @@ func GraphOf(edges *admin.EdgesResponse, known Services, in string, missed *admi
 	for _, s := range all {
 		whole[s.to] = cmp.Or(whole[s.to], &sum{})
 		whole[s.to].add(&s.calls.Calls)
-		whole[s.to].deny(&admin.Denials{Denied: s.calls.Denied, RateLimited: s.calls.RateLimited, MtlsFailed: s.calls.MTLSFailed})
+		whole[s.to].deny(&adminpb.Denials{Denied: s.calls.Denied, RateLimited: s.calls.RateLimited, MtlsFailed: s.calls.MTLSFailed})
 	}
 	for id, calls := range whole {
 		found[id].Health = worst(cmp.Or(found[id].Health, Well), healthOf(calls.shown()))

@@ -4,7 +4,7 @@ import (
 	"maps"
 	"testing"
 
-	"isthmus.dev/isthmus/api/admin"
+	"isthmus.dev/isthmus/api/adminpb"
 )
 
 func TestGraphKeepsLostClusterAndMarksHiddenClients(t *testing.T) {
@@ -15,7 +15,7 @@ func TestGraphKeepsLostClusterAndMarksHiddenClients(t *testing.T) {
 	}}
 	external := edge("east", "web", "example.com", "", calls(6, 0), nil, 0)
 	external.ServiceNamespace = ""
-	g := GraphOf(&admin.EdgesResponse{Edges: []*admin.Edge{
+	g := GraphOf(&adminpb.EdgesResponse{Edges: []*adminpb.Edge{
 		edge("east", "ingress", "web", "east", calls(6, 0), calls(6, 0), 0),
 		edge("east", "web", "ledger", "", calls(6, 6), nil, 0),
 		edge("east", "web", "reviews", "", calls(6, 6), nil, 0),

@@ -1,6 +1,6 @@
 package view
 
-import "isthmus.dev/isthmus/api/admin"
+import "isthmus.dev/isthmus/api/adminpb"
 
 // Ingress is the traffic of a cluster's ingress and egress gateways.
 type Ingress struct {
@@ -15,7 +15,7 @@ type ingressGateway struct {
 }
 
 // IngressOf shows the stats of the kind "ingress".
-func IngressOf(r *admin.StatResponse) Ingress {
+func IngressOf(r *adminpb.StatResponse) Ingress {
 	out := Ingress{[]ingressGateway{}}
 	for _, s := range r.GetStats() {
 		var one sum

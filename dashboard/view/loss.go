@@ -5,7 +5,7 @@ import (
 	"slices"
 	"strings"
 
-	"isthmus.dev/isthmus/api/admin"
+	"isthmus.dev/isthmus/api/adminpb"
 )
 
 // Loss is something that may be taken away.
@@ -24,7 +24,7 @@ type Losses struct {
 }
 
 // LossesOf finds them: zones are those where services are.
-func LossesOf(members *admin.ListClustersResponse, services *admin.ListServicesResponse) Losses {
+func LossesOf(members *adminpb.ListClustersResponse, services *adminpb.ListServicesResponse) Losses {
 	out, self := Losses{[]Loss{}, []Loss{}, []Loss{}, []Loss{}, []Loss{}}, ""
 	for _, c := range members.GetClusters() {
 		if c.GetSelf() {

@@ -4,16 +4,16 @@ import (
 	"slices"
 	"testing"
 
-	"isthmus.dev/isthmus/api/admin"
+	"isthmus.dev/isthmus/api/adminpb"
 )
 
 // TestLosses: what could be lost is found in the members and in where services are.
 func TestLosses(t *testing.T) {
-	in := func(cluster string, localities map[string]uint32) *admin.ServiceCluster {
-		return &admin.ServiceCluster{Name: cluster, Localities: localities}
+	in := func(cluster string, localities map[string]uint32) *adminpb.ServiceCluster {
+		return &adminpb.ServiceCluster{Name: cluster, Localities: localities}
 	}
-	l := LossesOf(&admin.ListClustersResponse{Clusters: []*admin.Cluster{{Name: "north"}, {Name: "east", Self: true}}}, &admin.ListServicesResponse{Services: []*admin.Service{
-		{Clusters: []*admin.ServiceCluster{in("east", map[string]uint32{"eu/eu-b": 1, "eu/eu-a": 2}), in("north", map[string]uint32{"eu/eu-c": 1, "us": 1})}},
+	l := LossesOf(&adminpb.ListClustersResponse{Clusters: []*adminpb.Cluster{{Name: "north"}, {Name: "east", Self: true}}}, &adminpb.ListServicesResponse{Services: []*adminpb.Service{
+		{Clusters: []*adminpb.ServiceCluster{in("east", map[string]uint32{"eu/eu-b": 1, "eu/eu-a": 2}), in("north", map[string]uint32{"eu/eu-c": 1, "us": 1})}},
 	}})
 	var got []string
 	for _, one := range slices.Concat(l.Clusters, l.Zones, l.Gateways, l.Links, l.Evictions) {

@@ -4,12 +4,12 @@ import (
 	"fmt"
 	"testing"
 
-	"isthmus.dev/isthmus/api/admin"
+	"isthmus.dev/isthmus/api/adminpb"
 )
 
 // edge is calls of a caller for a service, each with its cluster: "" is none.
-func edge(from, caller, service, to string, callers, servers *admin.Calls, lost uint64) *admin.Edge {
-	e := &admin.Edge{Source: &admin.Party{Cluster: from, Workload: caller}, Destination: &admin.Party{Cluster: to}, Service: service, Callers: callers, Servers: servers}
+func edge(from, caller, service, to string, callers, servers *adminpb.Calls, lost uint64) *adminpb.Edge {
+	e := &adminpb.Edge{Source: &adminpb.Party{Cluster: from, Workload: caller}, Destination: &adminpb.Party{Cluster: to}, Service: service, Callers: callers, Servers: servers}
 	if caller != "" {
 		e.Source.Namespace = "shop"
 	}
@@ -26,7 +26,7 @@ func edge(from, caller, service, to string, callers, servers *admin.Calls, lost 
 func TestWhere(t *testing.T) {
 	for _, test := range []struct {
 		why          string
-		edge         *admin.Edge
+		edge         *adminpb.Edge
 		gone, misses bool
 		want         Where
 	}{
@@ -49,10 +49,10 @@ func TestWhere(t *testing.T) {
 
 // TestManyClusters: of a thousand clusters regions are drawn, with all calls between them, and one region's clusters. What fails is always there.
 func TestManyClusters(t *testing.T) {
-	members, pairs := &admin.ListClustersResponse{}, &admin.EdgesResponse{SpanMs: 60_000}
+	members, pairs := &adminpb.ListClustersResponse{}, &adminpb.EdgesResponse{SpanMs: 60_000}
 	name := func(i int) string { return fmt.Sprintf("c%d", i) }
 	for i := range 1000 {
-		members.Clusters = append(members.Clusters, &admin.Cluster{Name: name(i), Region: fmt.Sprintf("r%d", i%20), State: "ready"})
+		members.Clusters = append(members.Clusters, &adminpb.Cluster{Name: name(i), Region: fmt.Sprintf("r%d", i%20), State: "ready"})
 		for k := range 30 {
 			pairs.Edges = append(pairs.Edges, edge(name(i), "", "", name((i+k*k)%1000), calls(10, 0), calls(10, 0), 0))
 		}
@@ -83,7 +83,7 @@ func TestGraph(t *testing.T) {
 		{Namespace: "shop", Name: "reviews", Places: []Place{{Cluster: "west", Health: Degraded, Healthy: new(uint32(1)), Total: new(uint32(2))}, {Cluster: "north", Health: Well}}},
 		{Namespace: "shop", Name: "idle", Places: []Place{{Cluster: "west", Health: Well}}},
 	}}
-	edges := &admin.EdgesResponse{SpanMs: 60_000, Edges: []*admin.Edge{
+	edges := &adminpb.EdgesResponse{SpanMs: 60_000, Edges: []*adminpb.Edge{
 		edge("east", "web", "reviews", "west", calls(60, 0), calls(60, 0), 0), edge("east", "cart", "reviews", "west", calls(60, 0), calls(60, 0), 0),
 		edge("west", "reviews", "ratings", "north", calls(60, 60), calls(60, 60), 0), edge("west", "reviews", "nobody", "", calls(6, 6), nil, 0),
 		edge("", "", "reviews", "west", nil, calls(60, 0), 0),

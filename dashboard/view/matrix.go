@@ -3,7 +3,7 @@ package view
 import (
 	"slices"
 
-	"isthmus.dev/isthmus/api/admin"
+	"isthmus.dev/isthmus/api/adminpb"
 )
 
 // Matrix is all pairs of clusters between which there are calls: a row each, and many rows.
@@ -14,9 +14,9 @@ type Matrix struct {
 }
 
 // MatrixOf is about the members.
-func MatrixOf(members *admin.ListClustersResponse, edges *admin.EdgesResponse) Matrix {
+func MatrixOf(members *adminpb.ListClustersResponse, edges *adminpb.EdgesResponse) Matrix {
 	list := slices.Clone(members.GetClusters())
-	slices.SortStableFunc(list, func(a, b *admin.Cluster) int {
+	slices.SortStableFunc(list, func(a, b *adminpb.Cluster) int {
 		return slices.Compare([]string{a.GetRegion(), a.GetName()}, []string{b.GetRegion(), b.GetName()})
 	})
 	out, at := Matrix{Clusters: []string{}, Pairs: [][4]uint64{}}, map[string]int{}

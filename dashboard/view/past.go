@@ -4,7 +4,7 @@ import (
 	"slices"
 	"time"
 
-	"isthmus.dev/isthmus/api/admin"
+	"isthmus.dev/isthmus/api/adminpb"
 )
 
 // Past is what can be looked back at.
@@ -25,7 +25,7 @@ type Warning struct {
 const nowStep = 10 * time.Second
 
 // PastOf puts them together; events are warnings.
-func PastOf(p *admin.PastResponse, events []*admin.Event) *Past {
+func PastOf(p *adminpb.PastResponse, events []*adminpb.Event) *Past {
 	out := &Past{From: time.UnixMilli(p.GetFromUnixMs()).UTC().Truncate(time.Second), Now: time.UnixMilli(p.GetNowUnixMs()).UTC().Truncate(nowStep), Warnings: []Warning{}}
 	if now := time.UnixMilli(p.GetNowUnixMs()); now.Sub(out.From) >= time.Hour-time.Second { // it moves along
 		out.From = out.From.Truncate(nowStep).Add(nowStep)
@@ -78,7 +78,7 @@ type Difference struct {
 }
 
 // ChangesOf says what there is between the moments that were asked about.
-func ChangesOf(r *admin.CompareResponse, asked *admin.CompareRequest) Changes {
+func ChangesOf(r *adminpb.CompareResponse, asked *adminpb.CompareRequest) Changes {
 	// Rounded up: the page passes it to isthmus diff, which rejects a time before the start of the history.
 	from := time.UnixMilli(asked.GetFromUnixMs()).UTC().Add(time.Second - time.Millisecond).Truncate(time.Second)
 	out := Changes{From: from, Items: []Difference{}, Rest: r.GetRest()}

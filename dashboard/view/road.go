@@ -4,7 +4,7 @@ import (
 	"cmp"
 	"slices"
 
-	"isthmus.dev/isthmus/api/admin"
+	"isthmus.dev/isthmus/api/adminpb"
 )
 
 // Road is all calls from one place of the map to another, or within one. A place is a cluster by its name, a region as "region/NAME", or a
@@ -52,7 +52,7 @@ type stretch struct {
 // network adds up edges between places.
 type network map[[2]string]*stretch
 
-func (n network) add(from, to string, e *admin.Edge) *stretch {
+func (n network) add(from, to string, e *adminpb.Edge) *stretch {
 	k := [2]string{from, to}
 	s := n[k]
 	if s == nil {

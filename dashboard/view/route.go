@@ -6,7 +6,7 @@ import (
 	"slices"
 	"strings"
 
-	"isthmus.dev/isthmus/api/admin"
+	"isthmus.dev/isthmus/api/adminpb"
 	"isthmus.dev/isthmus/config/draft"
 	"isthmus.dev/isthmus/mesh"
 )
@@ -29,7 +29,7 @@ type Ruled struct {
 }
 
 // RoutesOf has them in the order of the answer.
-func RoutesOf(r *admin.ListRoutesResponse) Routes {
+func RoutesOf(r *adminpb.ListRoutesResponse) Routes {
 	out := Routes{[]Ruled{}}
 	for _, one := range r.GetRoutes() {
 		kind, name, _ := strings.Cut(one.GetObject(), " ")
@@ -99,7 +99,7 @@ type Kept struct {
 }
 
 // RouteOf shows the newest of some versions. Policies are the DestinationRules that there are.
-func RouteOf(versions, policies []*admin.Object) (*Route, error) {
+func RouteOf(versions, policies []*adminpb.Object) (*Route, error) {
 	if len(versions) == 0 {
 		return nil, fmt.Errorf("the VirtualService has no stored version")
 	}
@@ -126,7 +126,7 @@ func RouteOf(versions, policies []*admin.Object) (*Route, error) {
 }
 
 // weightsOf are those of the route for all calls; if it has no subsets, of the first that has.
-func weightsOf(r draft.Route, namespace string, policies []*admin.Object) []Weight {
+func weightsOf(r draft.Route, namespace string, policies []*adminpb.Object) []Weight {
 	out, route, hosts := []Weight{}, "", map[string]bool{}
 	for _, general := range []bool{true, false} {
 		for _, d := range r.Destinations {
@@ -182,7 +182,7 @@ type Shift struct {
 }
 
 // DraftOf shows a draft, tried without being applied.
-func DraftOf(d draft.Draft, difference string, tried *admin.ApplyResponse, p draft.Preview, moved *admin.ForecastResponse) Draft {
+func DraftOf(d draft.Draft, difference string, tried *adminpb.ApplyResponse, p draft.Preview, moved *adminpb.ForecastResponse) Draft {
 	all := ForecastOf(moved)
 	out := Draft{Version: d.Old.GetVersion(), Diff: difference, Findings: findingsOf(tried.GetFindings()), From: p.From, Host: p.Host, Shifts: []Shift{}, Clusters: all.Clusters, Unserved: all.Unserved}
 	for _, f := range out.Findings {
@@ -202,7 +202,7 @@ type Applied struct {
 }
 
 // AppliedOf is about a change of one object.
-func AppliedOf(r *admin.ApplyResponse) Applied {
+func AppliedOf(r *adminpb.ApplyResponse) Applied {
 	out := Applied{Applied: r.GetApplied(), Findings: findingsOf(r.GetFindings())}
 	for _, o := range r.GetObjects() {
 		out.Version = o.GetVersion()

@@ -4,12 +4,12 @@ import (
 	"strings"
 	"testing"
 
-	"isthmus.dev/isthmus/api/admin"
+	"isthmus.dev/isthmus/api/adminpb"
 	"isthmus.dev/isthmus/config/draft"
 )
 
-func object(version int64, kind, spec string) *admin.Object {
-	return &admin.Object{Kind: kind, Namespace: "shop", Name: "reviews", Version: version, Json: []byte(`{"kind":"` + kind + `","spec":` + spec + `}`)}
+func object(version int64, kind, spec string) *adminpb.Object {
+	return &adminpb.Object{Kind: kind, Namespace: "shop", Name: "reviews", Version: version, Json: []byte(`{"kind":"` + kind + `","spec":` + spec + `}`)}
 }
 
 // TestRoute: the weights that can be shifted are those of the route for all calls, with the subsets that get nothing yet.
@@ -19,11 +19,11 @@ func TestRoute(t *testing.T) {
 		return `{"hosts":["reviews","` + host + `"],"http":[{"match":[{}],"route":[{"destination":{"host":"reviews","subset":"v3"}}]},` +
 			`{"route":[{"destination":{"host":"reviews","subset":"v1"},"weight":` + v1 + `},{"destination":{"host":"reviews","subset":"v2"},"weight":` + v2 + `}]}]}`
 	}
-	policies := []*admin.Object{
+	policies := []*adminpb.Object{
 		object(1, "DestinationRule", `{"host":"reviews","subsets":[{"name":"v1"},{"name":"v2"},{"name":"v3"}]}`),
 		object(1, "DestinationRule", `{"host":"ratings","subsets":[{"name":"other"}]}`),
 	}
-	r, err := RouteOf([]*admin.Object{object(8, "VirtualService", spec("50", "50")), object(7, "VirtualService", spec("90", "10"))}, policies)
+	r, err := RouteOf([]*adminpb.Object{object(8, "VirtualService", spec("50", "50")), object(7, "VirtualService", spec("90", "10"))}, policies)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -43,8 +43,8 @@ func TestRoute(t *testing.T) {
 
 // TestDraft: what would be refused is said before anybody applies it.
 func TestDraft(t *testing.T) {
-	d := DraftOf(draft.Draft{Old: object(7, "VirtualService", "{}")}, "-a\n+b\n", &admin.ApplyResponse{Findings: []*admin.Finding{{Code: "ISM0001", Level: "error"}}},
-		draft.Preview{From: "caller.shop", Shifts: []draft.Shift{{Cluster: "west", Now: 0.9, Then: 0.5}}}, &admin.ForecastResponse{Unserved: []string{"ledger"}})
+	d := DraftOf(draft.Draft{Old: object(7, "VirtualService", "{}")}, "-a\n+b\n", &adminpb.ApplyResponse{Findings: []*adminpb.Finding{{Code: "ISM0001", Level: "error"}}},
+		draft.Preview{From: "caller.shop", Shifts: []draft.Shift{{Cluster: "west", Now: 0.9, Then: 0.5}}}, &adminpb.ForecastResponse{Unserved: []string{"ledger"}})
 	if !d.Refused || d.Version != 7 || len(d.Shifts) != 1 || d.Shifts[0].Then != 0.5 || len(d.Unserved) != 1 {
 		t.Errorf("got %+v", d)
 	}
@@ -52,8 +52,8 @@ func TestDraft(t *testing.T) {
 
 // TestShares: what was not measured is null, and reasons come along.
 func TestShares(t *testing.T) {
-	s := SharesOf(&admin.ListSharesResponse{Calls: []*admin.Shares{{Namespace: "shop", Workload: "web", Number: 12, Answer: &admin.ExplainResponse{From: "web-1.shop", Shares: []*admin.ExplainShare{
-		{Cluster: "west", Predicted: 1, Endpoints: []*admin.ExplainEndpoint{{Name: "slot 0", Idle: "priority 1"}}}}}}}}).Items
+	s := SharesOf(&adminpb.ListSharesResponse{Calls: []*adminpb.Shares{{Namespace: "shop", Workload: "web", Number: 12, Answer: &adminpb.ExplainResponse{From: "web-1.shop", Shares: []*adminpb.ExplainShare{
+		{Cluster: "west", Predicted: 1, Endpoints: []*adminpb.ExplainEndpoint{{Name: "slot 0", Idle: "priority 1"}}}}}}}}).Items
 	if len(s) != 1 || s[0].Source != "shop/web" || s[0].Shares[0].Measured != nil || s[0].Shares[0].Endpoints[0].Idle != "priority 1" || s[0].Findings == nil {
 		t.Errorf("got %+v", s)
 	}

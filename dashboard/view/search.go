@@ -5,7 +5,7 @@ import (
 	"slices"
 	"strings"
 
-	"isthmus.dev/isthmus/api/admin"
+	"isthmus.dev/isthmus/api/adminpb"
 )
 
 // Hits are what was found, the best first.
@@ -38,7 +38,7 @@ func (x *Index) add(h Hit, more ...string) {
 }
 
 // IndexOf takes all that a control plane lists. What is missing is not found.
-func IndexOf(services *admin.ListServicesResponse, members *admin.ListClustersResponse, proxies *admin.ProxyStatusResponse, routes *admin.ListRoutesResponse, found *admin.AnalyzeResponse, events []*admin.Event) *Index {
+func IndexOf(services *adminpb.ListServicesResponse, members *adminpb.ListClustersResponse, proxies *adminpb.ProxyStatusResponse, routes *adminpb.ListRoutesResponse, found *adminpb.AnalyzeResponse, events []*adminpb.Event) *Index {
 	x := &Index{}
 	for _, s := range services.GetServices() {
 		h := Hit{Kind: "service", Name: s.GetNamespace() + "/" + s.GetName(), Page: "service", Namespace: s.GetNamespace(), Part: s.GetName()}

@@ -4,19 +4,19 @@ import (
 	"fmt"
 	"testing"
 
-	"isthmus.dev/isthmus/api/admin"
+	"isthmus.dev/isthmus/api/adminpb"
 )
 
 func TestFind(t *testing.T) {
-	services, events := &admin.ListServicesResponse{}, []*admin.Event{}
+	services, events := &adminpb.ListServicesResponse{}, []*adminpb.Event{}
 	for i := range 10_000 {
-		services.Services = append(services.Services, &admin.Service{Namespace: "shop", Name: fmt.Sprintf("reviews-%d", i), Host: fmt.Sprintf("reviews-%d.shop.svc.clusterset.local", i)})
+		services.Services = append(services.Services, &adminpb.Service{Namespace: "shop", Name: fmt.Sprintf("reviews-%d", i), Host: fmt.Sprintf("reviews-%d.shop.svc.clusterset.local", i)})
 	}
-	services.Services = append(services.Services, &admin.Service{Namespace: "shop", Name: "reviews", Clusters: []*admin.ServiceCluster{{Name: "west"}}}, &admin.Service{Host: "api.example.com"})
+	services.Services = append(services.Services, &adminpb.Service{Namespace: "shop", Name: "reviews", Clusters: []*adminpb.ServiceCluster{{Name: "west"}}}, &adminpb.Service{Host: "api.example.com"})
 	for range 1000 {
-		events = append(events, &admin.Event{Reason: "EndpointDown", Object: "Service shop/reviews"})
+		events = append(events, &adminpb.Event{Reason: "EndpointDown", Object: "Service shop/reviews"})
 	}
-	x := IndexOf(services, &admin.ListClustersResponse{Clusters: []*admin.Cluster{{Name: "west", Region: "eu"}}}, &admin.ProxyStatusResponse{Proxies: []*admin.Proxy{{Instance: "shop/reviews-1"}}}, nil, nil, events)
+	x := IndexOf(services, &adminpb.ListClustersResponse{Clusters: []*adminpb.Cluster{{Name: "west", Region: "eu"}}}, &adminpb.ProxyStatusResponse{Proxies: []*adminpb.Proxy{{Instance: "shop/reviews-1"}}}, nil, nil, events)
 	for _, test := range []struct {
 		words, first string
 		kinds        map[string]int

@@ -4,7 +4,7 @@ import (
 	"slices"
 	"time"
 
-	"isthmus.dev/isthmus/api/admin"
+	"isthmus.dev/isthmus/api/adminpb"
 )
 
 // Detail is one service with those who call it.
@@ -34,7 +34,7 @@ type Caller struct {
 }
 
 // DetailOf is nil if there is no such service. Events are those of that name.
-func DetailOf(all Services, namespace, name string, edges *admin.EdgesResponse, events []*admin.Event) *Detail {
+func DetailOf(all Services, namespace, name string, edges *adminpb.EdgesResponse, events []*adminpb.Event) *Detail {
 	for _, s := range all.Items {
 		if s.Namespace == namespace && s.Name == name {
 			s.Places = slices.Clone(s.Places)
@@ -57,7 +57,7 @@ func DetailOf(all Services, namespace, name string, edges *admin.EdgesResponse, 
 }
 
 // downSince is when the last instance of a service in a cluster has gone; nil: that is too long ago to be known, or there never was one.
-func downSince(events []*admin.Event, service, cluster string) (at *time.Time) {
+func downSince(events []*adminpb.Event, service, cluster string) (at *time.Time) {
 	for _, e := range events { // the oldest first
 		if e.GetObject() != service || e.GetCluster() != cluster {
 			continue
@@ -72,7 +72,7 @@ func downSince(events []*admin.Event, service, cluster string) (at *time.Time) {
 	return at
 }
 
-func callersOf(namespace, name string, edges *admin.EdgesResponse) []Caller {
+func callersOf(namespace, name string, edges *adminpb.EdgesResponse) []Caller {
 	out := []Caller{}
 	for _, e := range edges.GetEdges() {
 		if e.GetServiceNamespace() != namespace || e.GetService() != name {

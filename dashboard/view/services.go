@@ -7,8 +7,8 @@ import (
 	"slices"
 	"time"
 
-	"isthmus.dev/isthmus/api/admin"
-	"isthmus.dev/isthmus/internal/health"
+	"isthmus.dev/isthmus/api/adminpb"
+	"isthmus.dev/isthmus/mesh/health"
 )
 
 // Services are all that a cluster knows, with the calls of the last minute.
@@ -65,8 +65,8 @@ type Place struct {
 type serviceKey struct{ namespace, name string }
 
 // ServicesOf puts together where services are and how they were called.
-func ServicesOf(list *admin.ListServicesResponse, calls *admin.StatResponse) Services {
-	called := map[serviceKey][]*admin.Stat{}
+func ServicesOf(list *adminpb.ListServicesResponse, calls *adminpb.StatResponse) Services {
+	called := map[serviceKey][]*adminpb.Stat{}
 	for _, s := range calls.GetStats() {
 		k := serviceKey{s.GetNamespace(), s.GetName()}
 		called[k] = append(called[k], s)
@@ -81,7 +81,7 @@ func ServicesOf(list *admin.ListServicesResponse, calls *admin.StatResponse) Ser
 	return out
 }
 
-func serviceOf(s *admin.Service, called []*admin.Stat) Service {
+func serviceOf(s *adminpb.Service, called []*adminpb.Stat) Service {
 	out := Service{Namespace: s.GetNamespace(), Name: s.GetName(), Host: s.GetHost(), Ports: []string{}, Exported: s.GetExported(), Places: []Place{}}
 	for _, p := range s.GetPorts() {
 		out.Ports = append(out.Ports, fmt.Sprintf("%d/%s", p.GetPort(), p.GetProtocol()))
@@ -93,7 +93,7 @@ func serviceOf(s *admin.Service, called []*admin.Stat) Service {
 	rest := slices.Clone(called)
 	for _, c := range s.GetClusters() {
 		p := Place{Cluster: c.GetName(), Healthy: new(c.GetHealthy()), Total: new(c.GetTotal()), Localities: c.GetLocalities(), AgeSeconds: c.GetAgeSeconds()}
-		if i := slices.IndexFunc(rest, func(s *admin.Stat) bool { return s.GetCluster() == c.GetName() }); i >= 0 {
+		if i := slices.IndexFunc(rest, func(s *adminpb.Stat) bool { return s.GetCluster() == c.GetName() }); i >= 0 {
 			p.take(rest[i], &all)
 			rest = slices.Delete(rest, i, i+1)
 		}
@@ -153,7 +153,7 @@ func together(s Service) Health {
 }
 
 // take adds what was counted of the calls there.
-func (p *Place) take(s *admin.Stat, all *sum) {
+func (p *Place) take(s *adminpb.Stat, all *sum) {
 	var one sum
 	one.addStat(s)
 	all.addStat(s)

@@ -1,6 +1,6 @@
 package view
 
-import "isthmus.dev/isthmus/api/admin"
+import "isthmus.dev/isthmus/api/adminpb"
 
 // Shares are what the workloads of this cluster call of one service, the busiest first.
 type Shares struct {
@@ -19,7 +19,7 @@ type Called struct {
 }
 
 // SharesOf has them in the order of the answer.
-func SharesOf(r *admin.ListSharesResponse) Shares {
+func SharesOf(r *adminpb.ListSharesResponse) Shares {
 	out := Shares{[]Called{}}
 	for _, c := range r.GetCalls() {
 		a := ExplanationOf(c.GetAnswer())

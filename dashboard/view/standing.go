@@ -3,7 +3,7 @@ package view
 import (
 	"strings"
 
-	"isthmus.dev/isthmus/api/admin"
+	"isthmus.dev/isthmus/api/adminpb"
 )
 
 // Findings are what is wrong with this cluster's objects, and what checks of its control plane say.
@@ -33,7 +33,7 @@ type Check struct {
 }
 
 // FindingsOf has the order of the answers: the worst first.
-func FindingsOf(found *admin.AnalyzeResponse, checks *admin.CheckResponse) Findings {
+func FindingsOf(found *adminpb.AnalyzeResponse, checks *adminpb.CheckResponse) Findings {
 	out := Findings{findingsOf(found.GetFindings()), []Check{}}
 	for _, c := range checks.GetChecks() {
 		out.Checks = append(out.Checks, Check{c.GetId(), c.GetStatus(), c.GetMessage(), c.GetHint(), c.GetCausedBy()})
@@ -41,7 +41,7 @@ func FindingsOf(found *admin.AnalyzeResponse, checks *admin.CheckResponse) Findi
 	return out
 }
 
-func findingsOf(all []*admin.Finding) []Finding {
+func findingsOf(all []*adminpb.Finding) []Finding {
 	out := []Finding{}
 	for _, f := range all {
 		out = append(out, Finding{f.GetCode(), f.GetLevel(), f.GetObject(), f.GetPath(), f.GetMessage(), f.GetFix()})
@@ -68,14 +68,14 @@ type Proxy struct {
 }
 
 // ProxiesOf tells how proxies are.
-func ProxiesOf(r *admin.ProxyStatusResponse) Proxies {
+func ProxiesOf(r *adminpb.ProxyStatusResponse) Proxies {
 	out := Proxies{[]Proxy{}}
 	for _, p := range r.GetProxies() {
 		one := Proxy{Kind: p.GetKind(), Version: p.GetVersion(), Connected: p.GetConnected(), Behind: []string{}, Nack: p.GetNack(), Health: Well}
 		one.Namespace, one.Name, _ = strings.Cut(p.GetInstance(), "/")
 		for _, part := range []struct {
 			name string
-			of   *admin.ProxyType
+			of   *adminpb.ProxyType
 		}{{"clusters", p.GetClusters()}, {"listeners", p.GetListeners()}, {"routes", p.GetRoutes()}, {"endpoints", p.GetEndpoints()}, {"secrets", p.GetSecrets()}} {
 			if part.of != nil && !part.of.GetSynced() {
 				one.Behind = append(one.Behind, part.name)

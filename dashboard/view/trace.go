@@ -3,8 +3,8 @@ package view
 import (
 	"time"
 
-	"isthmus.dev/isthmus/api/admin"
-	"isthmus.dev/isthmus/internal/outline"
+	"isthmus.dev/isthmus/api/adminjson"
+	"isthmus.dev/isthmus/api/adminpb"
 	"isthmus.dev/isthmus/mesh/traffic"
 )
 
@@ -29,7 +29,7 @@ type Trace struct {
 }
 
 // TracesOf has the newest first.
-func TracesOf(r *admin.ListTracesResponse) Traces {
+func TracesOf(r *adminpb.ListTracesResponse) Traces {
 	out := Traces{Items: []Trace{}, Off: r.GetTracingOff(), Telemetry: traffic.TracingObject(r.GetRootNamespace())}
 	for _, t := range r.GetTraces() {
 		root := t.GetRoot()
@@ -62,7 +62,7 @@ type Span struct {
 }
 
 // PathOf is nil if nobody has seen anything.
-func PathOf(r *admin.GetTraceResponse) *Path {
+func PathOf(r *adminpb.GetTraceResponse) *Path {
 	if len(r.GetSpans()) == 0 {
 		return nil
 	}
@@ -71,7 +71,7 @@ func PathOf(r *admin.GetTraceResponse) *Path {
 		begin = min(begin, s.GetStartNs())
 	}
 	out := &Path{Missing: append([]string{}, r.GetMissing()...), Hidden: r.GetHidden()}
-	for depth, s := range outline.Of(r.GetSpans(), (*admin.Span).GetId, (*admin.Span).GetParent) {
+	for depth, s := range adminjson.Outline(r.GetSpans(), (*adminpb.Span).GetId, (*adminpb.Span).GetParent) {
 		out.Spans = append(out.Spans, Span{
 			s.GetId(), depth, s.GetCluster() + "/" + s.GetWorkload(), s.GetName(), float64(s.GetStartNs()-begin) / 1e6, float64(s.GetTookNs()) / 1e6, s.GetFailed(), s.GetAttributes(),
 		})

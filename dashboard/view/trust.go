@@ -5,7 +5,7 @@ import (
 	"strings"
 	"time"
 
-	"isthmus.dev/isthmus/api/admin"
+	"isthmus.dev/isthmus/api/adminpb"
 )
 
 // Trust is by which roots clusters believe each other, and how far a rotation is.
@@ -96,7 +96,7 @@ type Alarm struct {
 }
 
 // TrustOf shows it; document is its version.
-func TrustOf(t *admin.TrustStatusResponse, document string) Trust {
+func TrustOf(t *adminpb.TrustStatusResponse, document string) Trust {
 	out := Trust{Authority: t.GetAuthority(), Phase: t.GetPhase(), Document: document, Roots: []Root{}, Clusters: []TrustCluster{}, Burnt: []Burnt{}, Alarms: []Alarm{}}
 	out.Issuer = t.GetIssuer()
 	if r := t.GetRotation(); r != nil {

@@ -8,8 +8,8 @@ import (
 	"cmp"
 	"slices"
 
-	"isthmus.dev/isthmus/api/admin"
-	"isthmus.dev/isthmus/internal/health"
+	"isthmus.dev/isthmus/api/adminpb"
+	"isthmus.dev/isthmus/mesh/health"
 	"isthmus.dev/isthmus/mesh/traffic"
 )
 
@@ -43,13 +43,13 @@ type sessions struct {
 // sum adds up calls; what nobody knows stays unknown.
 type sum struct {
 	known bool
-	admin.Calls
+	adminpb.Calls
 	denials
 	responses, rejected, remote uint64
 	waited                      []uint64
 }
 
-func (s *sum) addStat(row *admin.Stat) {
+func (s *sum) addStat(row *adminpb.Stat) {
 	s.add(row.GetCalls())
 	s.deny(row.GetDenials())
 	s.responses += row.GetResponses()
@@ -67,7 +67,7 @@ func addBuckets(to, more []uint64) []uint64 {
 	return to
 }
 
-func (s *sum) add(c *admin.Calls) {
+func (s *sum) add(c *adminpb.Calls) {
 	if c == nil {
 		return
 	}

@@ -4,55 +4,55 @@ import (
 	"encoding/json"
 	"testing"
 
-	"isthmus.dev/isthmus/api/admin"
+	"isthmus.dev/isthmus/api/adminpb"
 )
 
-func calls(number, errors uint64) *admin.Calls {
-	return &admin.Calls{Number: number, Errors: errors, Attempts: number, PerSecond: float64(number) / 60, Took: []uint64{number}}
+func calls(number, errors uint64) *adminpb.Calls {
+	return &adminpb.Calls{Number: number, Errors: errors, Attempts: number, PerSecond: float64(number) / 60, Took: []uint64{number}}
 }
 
-func place(cluster string, healthy, total uint32) *admin.ServiceCluster {
-	return &admin.ServiceCluster{Name: cluster, Healthy: healthy, Total: total}
+func place(cluster string, healthy, total uint32) *adminpb.ServiceCluster {
+	return &adminpb.ServiceCluster{Name: cluster, Healthy: healthy, Total: total}
 }
 
-func stat(cluster, state string, c *admin.Calls) *admin.Stat {
-	return &admin.Stat{Namespace: "shop", Name: "reviews", Cluster: cluster, State: state, Calls: c}
+func stat(cluster, state string, c *adminpb.Calls) *adminpb.Stat {
+	return &adminpb.Stat{Namespace: "shop", Name: "reviews", Cluster: cluster, State: state, Calls: c}
 }
 
 // TestHealth: how a service is follows from where it is and how calls end.
 func TestHealth(t *testing.T) {
 	for _, test := range []struct {
 		why    string
-		places []*admin.ServiceCluster
-		stats  []*admin.Stat
+		places []*adminpb.ServiceCluster
+		stats  []*adminpb.Stat
 		want   Health
 	}{
-		{"nobody calls it", []*admin.ServiceCluster{place("west", 2, 2)}, nil, Well},
-		{"calls are answered", []*admin.ServiceCluster{place("west", 2, 2)}, []*admin.Stat{stat("west", "fresh", calls(100, 0))}, Well},
-		{"one of a thousand fails", []*admin.ServiceCluster{place("west", 2, 2)}, []*admin.Stat{stat("west", "fresh", calls(1000, 1))}, Well},
-		{"one of a hundred fails", []*admin.ServiceCluster{place("west", 2, 2)}, []*admin.Stat{stat("west", "fresh", calls(100, 1))}, Degraded},
-		{"six of a hundred fail", []*admin.ServiceCluster{place("west", 2, 2)}, []*admin.Stat{stat("west", "fresh", calls(100, 6))}, Failing},
-		{"its only call fails", []*admin.ServiceCluster{place("west", 2, 2)}, []*admin.Stat{stat("west", "fresh", calls(1, 1))}, Degraded},
-		{"a quiet cluster fails", []*admin.ServiceCluster{place("west", 2, 2), place("north", 2, 2)}, []*admin.Stat{stat("west", "fresh", calls(5, 5)), stat("north", "fresh", calls(1000, 0))}, Degraded},
-		{"another cluster's clients fail", []*admin.ServiceCluster{place("west", 2, 2)}, []*admin.Stat{{Namespace: "shop", Name: "reviews", Cluster: "west", Calls: calls(0, 0), RemoteErrors: 150}}, Failing},
-		{"the only cluster is dead", []*admin.ServiceCluster{{Name: "west", Healthy: 2, Total: 2, Unreachable: "dead", Routing: "demoted"}}, nil, Down},
-		{"only its control plane is", []*admin.ServiceCluster{{Name: "west", Healthy: 2, Total: 2, Unreachable: "dead", Routing: "served", GatewayUp: true}}, nil, Stale},
-		{"an instance is away", []*admin.ServiceCluster{place("west", 1, 2)}, nil, Degraded},
-		{"all are away", []*admin.ServiceCluster{place("west", 0, 2)}, nil, Down},
-		{"there are none", []*admin.ServiceCluster{place("west", 0, 0)}, nil, Idle},
-		{"none, but calls", []*admin.ServiceCluster{place("west", 0, 0)}, []*admin.Stat{stat("", "fresh", calls(1, 1))}, Down},
-		{"a dead cluster had none", []*admin.ServiceCluster{{Name: "west", Unreachable: "dead", Routing: "withdrawn"}}, nil, Down},
-		{"one cluster has none left, and another answers", []*admin.ServiceCluster{place("west", 0, 2), place("north", 2, 2)}, nil, Degraded},
-		{"one cluster is silent, and another answers", []*admin.ServiceCluster{place("west", 2, 2), place("north", 2, 2)}, []*admin.Stat{stat("west", "stale", calls(1, 0))}, Degraded},
-		{"the only cluster is silent", []*admin.ServiceCluster{place("west", 2, 2)}, []*admin.Stat{stat("west", "stale", calls(1, 0))}, Stale},
-		{"the only cluster has never told", []*admin.ServiceCluster{place("west", 2, 2)}, []*admin.Stat{stat("west", "unknown", nil)}, Unknown},
-		{"the only cluster is suspect", []*admin.ServiceCluster{{Name: "west", Healthy: 1, Total: 2, Unreachable: "suspect", Routing: "demoted"}}, []*admin.Stat{stat("west", "fresh", calls(1, 0))}, Stale},
-		{"the only cluster is withdrawn", []*admin.ServiceCluster{{Name: "west", Healthy: 2, Total: 2, Unreachable: "dead", Routing: "withdrawn"}}, nil, Down},
-		{"one cluster is dead, and another is healthy", []*admin.ServiceCluster{{Name: "west", Healthy: 2, Total: 2, Unreachable: "dead", Routing: "demoted"}, place("north", 2, 2)}, nil, Degraded},
-		{"calls find nobody", []*admin.ServiceCluster{place("west", 2, 2)}, []*admin.Stat{stat("", "fresh", calls(10, 10))}, Failing},
+		{"nobody calls it", []*adminpb.ServiceCluster{place("west", 2, 2)}, nil, Well},
+		{"calls are answered", []*adminpb.ServiceCluster{place("west", 2, 2)}, []*adminpb.Stat{stat("west", "fresh", calls(100, 0))}, Well},
+		{"one of a thousand fails", []*adminpb.ServiceCluster{place("west", 2, 2)}, []*adminpb.Stat{stat("west", "fresh", calls(1000, 1))}, Well},
+		{"one of a hundred fails", []*adminpb.ServiceCluster{place("west", 2, 2)}, []*adminpb.Stat{stat("west", "fresh", calls(100, 1))}, Degraded},
+		{"six of a hundred fail", []*adminpb.ServiceCluster{place("west", 2, 2)}, []*adminpb.Stat{stat("west", "fresh", calls(100, 6))}, Failing},
+		{"its only call fails", []*adminpb.ServiceCluster{place("west", 2, 2)}, []*adminpb.Stat{stat("west", "fresh", calls(1, 1))}, Degraded},
+		{"a quiet cluster fails", []*adminpb.ServiceCluster{place("west", 2, 2), place("north", 2, 2)}, []*adminpb.Stat{stat("west", "fresh", calls(5, 5)), stat("north", "fresh", calls(1000, 0))}, Degraded},
+		{"another cluster's clients fail", []*adminpb.ServiceCluster{place("west", 2, 2)}, []*adminpb.Stat{{Namespace: "shop", Name: "reviews", Cluster: "west", Calls: calls(0, 0), RemoteErrors: 150}}, Failing},
+		{"the only cluster is dead", []*adminpb.ServiceCluster{{Name: "west", Healthy: 2, Total: 2, Unreachable: "dead", Routing: "demoted"}}, nil, Down},
+		{"only its control plane is", []*adminpb.ServiceCluster{{Name: "west", Healthy: 2, Total: 2, Unreachable: "dead", Routing: "served", GatewayUp: true}}, nil, Stale},
+		{"an instance is away", []*adminpb.ServiceCluster{place("west", 1, 2)}, nil, Degraded},
+		{"all are away", []*adminpb.ServiceCluster{place("west", 0, 2)}, nil, Down},
+		{"there are none", []*adminpb.ServiceCluster{place("west", 0, 0)}, nil, Idle},
+		{"none, but calls", []*adminpb.ServiceCluster{place("west", 0, 0)}, []*adminpb.Stat{stat("", "fresh", calls(1, 1))}, Down},
+		{"a dead cluster had none", []*adminpb.ServiceCluster{{Name: "west", Unreachable: "dead", Routing: "withdrawn"}}, nil, Down},
+		{"one cluster has none left, and another answers", []*adminpb.ServiceCluster{place("west", 0, 2), place("north", 2, 2)}, nil, Degraded},
+		{"one cluster is silent, and another answers", []*adminpb.ServiceCluster{place("west", 2, 2), place("north", 2, 2)}, []*adminpb.Stat{stat("west", "stale", calls(1, 0))}, Degraded},
+		{"the only cluster is silent", []*adminpb.ServiceCluster{place("west", 2, 2)}, []*adminpb.Stat{stat("west", "stale", calls(1, 0))}, Stale},
+		{"the only cluster has never told", []*adminpb.ServiceCluster{place("west", 2, 2)}, []*adminpb.Stat{stat("west", "unknown", nil)}, Unknown},
+		{"the only cluster is suspect", []*adminpb.ServiceCluster{{Name: "west", Healthy: 1, Total: 2, Unreachable: "suspect", Routing: "demoted"}}, []*adminpb.Stat{stat("west", "fresh", calls(1, 0))}, Stale},
+		{"the only cluster is withdrawn", []*adminpb.ServiceCluster{{Name: "west", Healthy: 2, Total: 2, Unreachable: "dead", Routing: "withdrawn"}}, nil, Down},
+		{"one cluster is dead, and another is healthy", []*adminpb.ServiceCluster{{Name: "west", Healthy: 2, Total: 2, Unreachable: "dead", Routing: "demoted"}, place("north", 2, 2)}, nil, Degraded},
+		{"calls find nobody", []*adminpb.ServiceCluster{place("west", 2, 2)}, []*adminpb.Stat{stat("", "fresh", calls(10, 10))}, Failing},
 	} {
-		list := &admin.ListServicesResponse{Services: []*admin.Service{{Namespace: "shop", Name: "reviews", Clusters: test.places}}}
-		got := ServicesOf(list, &admin.StatResponse{Stats: test.stats, SpanMs: 60_000}).Items[0]
+		list := &adminpb.ListServicesResponse{Services: []*adminpb.Service{{Namespace: "shop", Name: "reviews", Clusters: test.places}}}
+		got := ServicesOf(list, &adminpb.StatResponse{Stats: test.stats, SpanMs: 60_000}).Items[0]
 		if got.Health != test.want {
 			t.Errorf("%s: %s, want %s", test.why, got.Health, test.want)
 		}
@@ -61,8 +61,8 @@ func TestHealth(t *testing.T) {
 
 // TestUnknown: what nobody has told is null for the page, and never 0.
 func TestUnknown(t *testing.T) {
-	list := &admin.ListServicesResponse{Services: []*admin.Service{{Namespace: "shop", Name: "reviews", Clusters: []*admin.ServiceCluster{place("west", 2, 2)}}}}
-	s := ServicesOf(list, &admin.StatResponse{Stats: []*admin.Stat{stat("west", "unknown", nil)}, SpanMs: 60_000}).Items[0]
+	list := &adminpb.ListServicesResponse{Services: []*adminpb.Service{{Namespace: "shop", Name: "reviews", Clusters: []*adminpb.ServiceCluster{place("west", 2, 2)}}}}
+	s := ServicesOf(list, &adminpb.StatResponse{Stats: []*adminpb.Stat{stat("west", "unknown", nil)}, SpanMs: 60_000}).Items[0]
 	text, err := json.Marshal(s.Calls)
 	if want := `{"requests":null,"rps":null,"errors":null,"successRate":null,"p50Ms":null,"p99Ms":null}`; err != nil || string(text) != want {
 		t.Errorf("got %s, %v\nwant %s", text, err, want)
@@ -71,8 +71,8 @@ func TestUnknown(t *testing.T) {
 
 // TestSum: a service's calls are those of all its places, and of those that found nobody.
 func TestSum(t *testing.T) {
-	list := &admin.ListServicesResponse{Services: []*admin.Service{{Namespace: "shop", Name: "reviews", Clusters: []*admin.ServiceCluster{place("west", 2, 2)}}}}
-	s := ServicesOf(list, &admin.StatResponse{SpanMs: 60_000, Stats: []*admin.Stat{
+	list := &adminpb.ListServicesResponse{Services: []*adminpb.Service{{Namespace: "shop", Name: "reviews", Clusters: []*adminpb.ServiceCluster{place("west", 2, 2)}}}}
+	s := ServicesOf(list, &adminpb.StatResponse{SpanMs: 60_000, Stats: []*adminpb.Stat{
 		stat("west", "fresh", calls(60, 0)), stat("north", "fresh", calls(30, 0)), stat("", "fresh", calls(30, 30)),
 	}}).Items[0]
 	if *s.Requests != 120 || *s.RPS != 2 || *s.SuccessRate != 0.75 || len(s.Places) != 2 || s.Places[1].Total != nil {
@@ -81,13 +81,13 @@ func TestSum(t *testing.T) {
 }
 
 func TestMap(t *testing.T) {
-	edge := func(from, to string, c *admin.Calls, lost *uint64) *admin.Edge {
-		return &admin.Edge{Source: &admin.Party{Cluster: from}, Destination: &admin.Party{Cluster: to}, Callers: c, Lost: lost}
+	edge := func(from, to string, c *adminpb.Calls, lost *uint64) *adminpb.Edge {
+		return &adminpb.Edge{Source: &adminpb.Party{Cluster: from}, Destination: &adminpb.Party{Cluster: to}, Callers: c, Lost: lost}
 	}
 	m := MapOf(
-		&admin.ListClustersResponse{Clusters: []*admin.Cluster{{Name: "east", State: "ready", Self: true}, {Name: "west", State: "dead"}}},
-		&admin.StatResponse{SpanMs: 60_000, Stats: []*admin.Stat{{Cluster: "east", State: "fresh", Calls: calls(60, 0)}}},
-		&admin.EdgesResponse{SpanMs: 60_000, Edges: []*admin.Edge{
+		&adminpb.ListClustersResponse{Clusters: []*adminpb.Cluster{{Name: "east", State: "ready", Self: true}, {Name: "west", State: "dead"}}},
+		&adminpb.StatResponse{SpanMs: 60_000, Stats: []*adminpb.Stat{{Cluster: "east", State: "fresh", Calls: calls(60, 0)}}},
+		&adminpb.EdgesResponse{SpanMs: 60_000, Edges: []*adminpb.Edge{
 			edge("east", "west", calls(60, 0), new(uint64(0))), edge("east", "west", calls(60, 0), new(uint64(30))), edge("east", "", calls(5, 5), nil), edge("west", "east", calls(1, 0), nil),
 		}}, "", 0)
 	if len(m.Roads) != 2 || m.Roads[0].Requests != 120 || *m.Roads[0].Lost != 30 || m.Roads[0].Health != Stale || m.Roads[1].Lost != nil {
@@ -101,13 +101,13 @@ func TestMap(t *testing.T) {
 // TestCallers: of what a name appears in, only the calls for the service count.
 func TestCallers(t *testing.T) {
 	all := Services{[]Service{{Namespace: "shop", Name: "reviews", Places: []Place{{Cluster: "east", Healthy: new(uint32(0))}, {Cluster: "north", Healthy: new(uint32(0))}, {Cluster: "west", Healthy: new(uint32(1))}}}}}
-	event := func(cluster, reason string, second int64) *admin.Event {
-		return &admin.Event{Object: "Service shop/reviews", Cluster: cluster, Reason: reason, LastUnixMs: 1000 * second}
+	event := func(cluster, reason string, second int64) *adminpb.Event {
+		return &adminpb.Event{Object: "Service shop/reviews", Cluster: cluster, Reason: reason, LastUnixMs: 1000 * second}
 	}
-	d := DetailOf(all, "shop", "reviews", &admin.EdgesResponse{SpanMs: 60_000, Edges: []*admin.Edge{
-		{Source: &admin.Party{Workload: "web"}, ServiceNamespace: "shop", Service: "reviews", Callers: calls(10, 0), Servers: calls(9, 0), Lost: new(uint64(1))},
-		{Source: &admin.Party{Workload: "reviews"}, ServiceNamespace: "shop", Service: "ratings", Callers: calls(10, 0)},
-	}}, []*admin.Event{event("east", "NoEndpoints", 1), event("west", "NoEndpoints", 2), event("north", "NoEndpoints", 3), event("north", "HasEndpoints", 4), event("east", "HasEndpoints", 5), event("east", "NoEndpoints", 6)})
+	d := DetailOf(all, "shop", "reviews", &adminpb.EdgesResponse{SpanMs: 60_000, Edges: []*adminpb.Edge{
+		{Source: &adminpb.Party{Workload: "web"}, ServiceNamespace: "shop", Service: "reviews", Callers: calls(10, 0), Servers: calls(9, 0), Lost: new(uint64(1))},
+		{Source: &adminpb.Party{Workload: "reviews"}, ServiceNamespace: "shop", Service: "ratings", Callers: calls(10, 0)},
+	}}, []*adminpb.Event{event("east", "NoEndpoints", 1), event("west", "NoEndpoints", 2), event("north", "NoEndpoints", 3), event("north", "HasEndpoints", 4), event("east", "HasEndpoints", 5), event("east", "NoEndpoints", 6)})
 	if since := d.Places[0].DownSince; since == nil || since.Unix() != 6 || d.Places[1].DownSince != nil || d.Places[2].DownSince != nil {
 		t.Errorf("east is down since %v, north %v, west %v; want second 6 and two of which it is not known", since, d.Places[1].DownSince, d.Places[2].DownSince)
 	}
@@ -120,14 +120,14 @@ func TestCallers(t *testing.T) {
 }
 
 func TestTrust(t *testing.T) {
-	got := TrustOf(&admin.TrustStatusResponse{Clusters: []*admin.TrustCluster{
-		{Name: "west", State: "absent", ReportedSecondsAgo: -1}, {Name: "east", State: "ready", Proxies: &admin.TrustProxies{Total: 7, Acked: 6}},
+	got := TrustOf(&adminpb.TrustStatusResponse{Clusters: []*adminpb.TrustCluster{
+		{Name: "west", State: "absent", ReportedSecondsAgo: -1}, {Name: "east", State: "ready", Proxies: &adminpb.TrustProxies{Total: 7, Acked: 6}},
 	}}, "1.3")
 	if got.Clusters[0].Name != "east" || got.Clusters[0].Proxies.Acked != 6 || got.Clusters[1].Proxies != nil || got.Rotation != nil {
 		t.Errorf("got %+v", got)
 	}
-	waits := &admin.TrustStatusResponse{Rotation: &admin.TrustRotation{}, Gate: &admin.TrustGate{WaitingFor: []*admin.TrustWaiting{{Cluster: "north", Proxy: "shop/ratings-2"}}},
-		Clusters: []*admin.TrustCluster{{Name: "east", State: "ready"}, {Name: "north", State: "ready"}}}
+	waits := &adminpb.TrustStatusResponse{Rotation: &adminpb.TrustRotation{}, Gate: &adminpb.TrustGate{WaitingFor: []*adminpb.TrustWaiting{{Cluster: "north", Proxy: "shop/ratings-2"}}},
+		Clusters: []*adminpb.TrustCluster{{Name: "east", State: "ready"}, {Name: "north", State: "ready"}}}
 	if got := TrustOf(waits, "1.4").Clusters; got[0].Health != Well || got[1].Health != Degraded {
 		t.Errorf("a cluster that holds a rotation up is shown as %s, the others as %s", got[1].Health, got[0].Health)
 	}
@@ -135,9 +135,9 @@ func TestTrust(t *testing.T) {
 
 // TestEventsOf: a page has the newest events, and no more than somebody reads.
 func TestEventsOf(t *testing.T) {
-	all := make([]*admin.Event, 3*mostEvents)
+	all := make([]*adminpb.Event, 3*mostEvents)
 	for i := range all {
-		all[i] = &admin.Event{Id: uint64(i)}
+		all[i] = &adminpb.Event{Id: uint64(i)}
 	}
 	if got := EventsOf(all).Items; len(got) != mostEvents || got[0].ID != 3*mostEvents-1 {
 		t.Errorf("%d events, the first %d; want the newest %d", len(got), got[0].ID, mostEvents)

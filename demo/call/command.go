@@ -15,7 +15,7 @@ import (
 
 	"isthmus.dev/isthmus/internal/exit"
 	"isthmus.dev/isthmus/internal/hint"
-	"isthmus.dev/isthmus/internal/output"
+	"isthmus.dev/isthmus/internal/terminal"
 )
 
 // Namespace is that of the callers.
@@ -126,18 +126,18 @@ func (o options) run(cmd *cobra.Command, exec Execer, services Services) error {
 	if err := json.Unmarshal(stdout, &result); err != nil {
 		return fmt.Errorf("call %s from %s: decode the result: %w", config.Host, o.from, err)
 	}
-	return printer.Print(output.View{Doc: result, Text: result.print})
+	return printer.Print(terminal.View{Doc: result, Text: result.print})
 }
 
 // printerOf prints in the format of the flag -o, which every command inherits from the root.
-func printerOf(cmd *cobra.Command) (output.Printer, error) {
-	printer := output.Printer{Out: cmd.OutOrStdout(), Err: cmd.ErrOrStderr()}
+func printerOf(cmd *cobra.Command) (terminal.Printer, error) {
+	printer := terminal.Printer{Out: cmd.OutOrStdout(), Err: cmd.ErrOrStderr()}
 	flag := cmd.Flag("output")
 	if flag == nil {
 		return printer, nil
 	}
 	var err error
-	printer.Format, err = output.ParseFormat(flag.Value.String())
+	printer.Format, err = terminal.ParseFormat(flag.Value.String())
 	return printer, err
 }
 
@@ -194,7 +194,7 @@ func WorkerCommand() *cobra.Command {
 }
 
 // print writes the result for a person. Names and errors are those of whoever answered.
-func (r Result) print(p *output.Printer) {
+func (r Result) print(p *terminal.Printer) {
 	p.Printf("%d requests, %d failed, %.2f s\n", r.Requests, r.Failed, r.Seconds)
 	p.Printf("latency   p50 %.1f ms, p90 %.1f ms, p99 %.1f ms, max %.1f ms\n", r.P50Ms, r.P90Ms, r.P99Ms, r.MaxMs)
 	for _, row := range []struct {
@@ -206,11 +206,11 @@ func (r Result) print(p *output.Printer) {
 		}
 		parts := make([]string, 0, len(row.counts))
 		for _, key := range slices.Sorted(maps.Keys(row.counts)) {
-			parts = append(parts, fmt.Sprintf("%s %d", output.Clean(key), row.counts[key]))
+			parts = append(parts, fmt.Sprintf("%s %d", terminal.Clean(key), row.counts[key]))
 		}
 		p.Printf("%-9s %s\n", row.name, strings.Join(parts, ", "))
 	}
 	if r.FirstError != nil {
-		p.Printf("error     %s\n", output.Clean(*r.FirstError))
+		p.Printf("error     %s\n", terminal.Clean(*r.FirstError))
 	}
 }

@@ -12,7 +12,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 	"github.com/spf13/cobra"
 
-	"isthmus.dev/isthmus/demo/shop/server"
+	demoshop "isthmus.dev/isthmus/demo/shop"
 	"isthmus.dev/isthmus/internal/hint"
 )
 
@@ -134,7 +134,7 @@ func execute(t *testing.T, h *here, args ...string) (stdout, stderr string, err 
 }
 
 func TestCommandHasTheRequestsSentAndPrintsTheResult(t *testing.T) {
-	port := shop(t, server.GRPC)
+	port := shop(t, demoshop.GRPC)
 	h := &here{services: []Service{{Host: "127.0.0.1", Ports: []ServicePort{{port, GRPC}}}}}
 	stdout, stderr, err := execute(t, h, "--from", "east/eu-b", "--to", "127.0.0.1", "--as", "buyer", "--count", "5", "--header", "x-a=b=c", "-o", "json")
 	if err != nil || stderr != "" {
@@ -153,7 +153,7 @@ func TestCommandHasTheRequestsSentAndPrintsTheResult(t *testing.T) {
 }
 
 func TestCommandSummary(t *testing.T) {
-	port := shop(t, server.HTTP)
+	port := shop(t, demoshop.HTTP)
 	stdout, _, err := execute(t, &here{}, "--from", "east", "--to", fmt.Sprintf("127.0.0.1:%d/?status=503", port))
 	if err != nil {
 		t.Fatalf("failed requests are a result, not an error: %v", err)
@@ -166,7 +166,7 @@ func TestCommandSummary(t *testing.T) {
 }
 
 func TestCommandWithoutARegistryUsesDefaultsAndSaysSo(t *testing.T) {
-	port := shop(t, server.HTTP)
+	port := shop(t, demoshop.HTTP)
 	h := &here{unknown: errors.New("the control plane is frozen")}
 	stdout, stderr, err := execute(t, h, "--from", "east", "--to", fmt.Sprintf("127.0.0.1:%d", port), "-o", "json")
 	if err != nil || !strings.Contains(stdout, `"200":1`) || !strings.Contains(stderr, "frozen") {

@@ -23,7 +23,7 @@ import (
 	"google.golang.org/protobuf/types/known/emptypb"
 
 	"isthmus.dev/isthmus/demo/shop/answer"
-	"isthmus.dev/isthmus/demo/shop/shopv1"
+	"isthmus.dev/isthmus/demo/shop/shoppb"
 )
 
 // grpcClient calls the shop's Echo/Call, or any other unary method with an empty message.
@@ -31,7 +31,7 @@ type grpcClient struct {
 	config   Config
 	target   string
 	method   string
-	request  *shopv1.CallRequest // nil: another method than Echo/Call
+	request  *shoppb.CallRequest // nil: another method than Echo/Call
 	metadata metadata.MD
 	lanes    []*grpcConn // nil with NoReuse
 }
@@ -70,15 +70,15 @@ func newGRPCClient(config Config) (*grpcClient, error) {
 }
 
 // grpcCall is the method that Path names and, for Echo/Call, its request.
-func (c Config) grpcCall() (method string, request *shopv1.CallRequest, err error) {
+func (c Config) grpcCall() (method string, request *shoppb.CallRequest, err error) {
 	path, err := url.ParseRequestURI("/" + trimSlash(c.Path))
 	if err != nil {
 		return "", nil, err
 	}
 	switch path.Path {
-	case "/", shopv1.Echo_Call_FullMethodName:
+	case "/", shoppb.Echo_Call_FullMethodName:
 		request, err = callRequest(path.Query(), c.BodyBytes)
-		return shopv1.Echo_Call_FullMethodName, request, err
+		return shoppb.Echo_Call_FullMethodName, request, err
 	}
 	if parts := strings.Split(path.Path, "/"); len(parts) != 3 || parts[1] == "" || parts[2] == "" {
 		return "", nil, errors.New("want /package.Service/Method")
@@ -95,8 +95,8 @@ func trimSlash(path string) string {
 }
 
 // callRequest shapes the request as the HTTP services' query does; the status is a gRPC code.
-func callRequest(query url.Values, body int) (*shopv1.CallRequest, error) {
-	request := &shopv1.CallRequest{Body: bytes.Repeat([]byte("x"), body)}
+func callRequest(query url.Values, body int) (*shoppb.CallRequest, error) {
+	request := &shoppb.CallRequest{Body: bytes.Repeat([]byte("x"), body)}
 	if text := query.Get("status"); text != "" {
 		code, err := strconv.ParseUint(text, 10, 32)
 		if err != nil || code > uint64(codes.Unauthenticated) {
@@ -153,7 +153,7 @@ func (c *grpcClient) do(ctx context.Context, lane int) outcome {
 		// What the method answers stays undecoded: it is another program's.
 		return c.outcome(conn, conn.Invoke(ctx, c.method, &emptypb.Empty{}, &emptypb.Empty{}))
 	}
-	reply, err := shopv1.NewEchoClient(conn).Call(ctx, c.request)
+	reply, err := shoppb.NewEchoClient(conn).Call(ctx, c.request)
 	o := c.outcome(conn, err)
 	if err != nil || reply.GetService() == "" || reply.GetCluster() == "" || reply.GetInstance() == "" {
 		return o
@@ -189,7 +189,7 @@ func (c *grpcClient) outcome(conn *grpcConn, err error) outcome {
 }
 
 // document is the answer as the HTTP services write it, without its padding.
-func document(reply *shopv1.CallResponse) json.RawMessage {
+func document(reply *shoppb.CallResponse) json.RawMessage {
 	text, err := json.Marshal(answer.Answer{
 		Instance: answer.Instance{
 			Service: reply.GetService(), Version: reply.GetVersion(),

@@ -6,7 +6,7 @@ import (
 	"testing"
 	"time"
 
-	"isthmus.dev/isthmus/demo/shop/server"
+	demoshop "isthmus.dev/isthmus/demo/shop"
 )
 
 // slowWriter has sent its bytes long before Write returns, as on a machine where the writer waits for a processor.
@@ -23,7 +23,7 @@ func (c slowWriter) Write(b []byte) (int, error) {
 
 // An answer that comes before net/http knows its request as written ends the connection after it: that is no failed request.
 func TestAConnectionThatEndsAfterItsAnswerIsNotUsed(t *testing.T) {
-	c, err := newHTTPClient(Config{Host: "127.0.0.1", Port: shop(t, server.HTTP), Protocol: HTTP, Count: 1, Concurrency: 1})
+	c, err := newHTTPClient(Config{Host: "127.0.0.1", Port: shop(t, demoshop.HTTP), Protocol: HTTP, Count: 1, Concurrency: 1})
 	if err != nil {
 		t.Fatal(err)
 	}

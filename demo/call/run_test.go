@@ -19,23 +19,23 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
+	demoshop "isthmus.dev/isthmus/demo/shop"
 	"isthmus.dev/isthmus/demo/shop/answer"
-	"isthmus.dev/isthmus/demo/shop/server"
 )
 
 var ratings = answer.Instance{Service: "ratings", Version: "v1", Cluster: "east", Zone: "eu-a", Instance: "ratings-1"}
 
 // shop serves an instance of the shop and returns its port.
-func shop(t *testing.T, protocol server.Protocol) uint16 {
+func shop(t *testing.T, protocol demoshop.Protocol) uint16 {
 	t.Helper()
-	srv, err := server.New(server.Config{Instance: ratings})
+	srv, err := demoshop.New(demoshop.Config{Instance: ratings})
 	if err != nil {
 		t.Fatal(err)
 	}
 	listener := listen(t)
 	ctx, cancel := context.WithCancel(context.Background())
 	done := make(chan error, 1)
-	go func() { done <- srv.Serve(ctx, server.Bound{Listener: listener, Protocol: protocol}) }()
+	go func() { done <- srv.Serve(ctx, demoshop.Bound{Listener: listener, Protocol: protocol}) }()
 	t.Cleanup(func() {
 		cancel()
 		if err := <-done; err != nil {
@@ -108,9 +108,9 @@ func run(t *testing.T, config Config) Result {
 func TestRunCountsWhoAnswered(t *testing.T) {
 	for _, tc := range []struct {
 		protocol Protocol
-		served   server.Protocol
+		served   demoshop.Protocol
 		code     string
-	}{{HTTP, server.HTTP, "200"}, {GRPC, server.GRPC, "OK"}, {TCP, server.TCP, "OK"}} {
+	}{{HTTP, demoshop.HTTP, "200"}, {GRPC, demoshop.GRPC, "OK"}, {TCP, demoshop.TCP, "OK"}} {
 		t.Run(string(tc.protocol), func(t *testing.T) {
 			got := run(t, Config{Port: shop(t, tc.served), Protocol: tc.protocol, Count: 25, Concurrency: 4})
 			want := Result{
@@ -140,7 +140,7 @@ func TestRunCountsWhoAnswered(t *testing.T) {
 func TestRunSendsWhatItWasTold(t *testing.T) {
 	headers := []Header{{"X-Twice", "1"}, {"X-Twice", "2"}, {"User-Agent", "me"}}
 	var a answer.Answer
-	got := run(t, Config{Port: shop(t, server.HTTP), Protocol: HTTP, Path: "/a/b?size=2k", Count: 1, Method: "POST", BodyBytes: 3000,
+	got := run(t, Config{Port: shop(t, demoshop.HTTP), Protocol: HTTP, Path: "/a/b?size=2k", Count: 1, Method: "POST", BodyBytes: 3000,
 		Headers: append(headers, Header{"Host", "shop.example"})})
 	if err := json.Unmarshal(got.FirstAnswer, &a); err != nil {
 		t.Fatal(err)
@@ -149,7 +149,7 @@ func TestRunSendsWhatItWasTold(t *testing.T) {
 		a.Headers["user-agent"] != "me" || a.Headers["host"] != "shop.example" || len(got.FirstAnswer) < 2000 {
 		t.Errorf("HTTP: the server saw %s", got.FirstAnswer)
 	}
-	got = run(t, Config{Port: shop(t, server.GRPC), Protocol: GRPC, Path: "/?size=2k", Count: 1, BodyBytes: 3000, Headers: headers})
+	got = run(t, Config{Port: shop(t, demoshop.GRPC), Protocol: GRPC, Path: "/?size=2k", Count: 1, BodyBytes: 3000, Headers: headers})
 	a = answer.Answer{}
 	if err := json.Unmarshal(got.FirstAnswer, &a); err != nil {
 		t.Fatal(err)
@@ -203,7 +203,7 @@ func TestRunFailures(t *testing.T) {
 		w.Header().Set("Content-Length", "10")
 		io.WriteString(w, "short")
 	})
-	httpShop, grpcShop := shop(t, server.HTTP), shop(t, server.GRPC)
+	httpShop, grpcShop := shop(t, demoshop.HTTP), shop(t, demoshop.GRPC)
 	for _, tc := range []struct {
 		reason string
 		config Config

@@ -6,13 +6,13 @@ import (
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/credentials/insecure"
 
-	"isthmus.dev/isthmus/internal/hint/wire"
+	"isthmus.dev/isthmus/api/rpc/rpcerror"
 )
 
 // DialAdmin connects to an admin socket of the demo, whose paths are short. The
 // connection is made with the first request.
 func DialAdmin(socket string) (*grpc.ClientConn, error) {
-	options := append(wire.ClientOptions(),
+	options := append(rpcerror.ClientOptions(),
 		grpc.WithTransportCredentials(insecure.NewCredentials()), grpc.WithAuthority("isthmus"))
 	conn, err := grpc.NewClient("unix:"+socket, options...)
 	if err != nil {

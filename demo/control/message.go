@@ -18,9 +18,9 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"isthmus.dev/isthmus/internal/cli/workload"
-	"isthmus.dev/isthmus/internal/foreign"
 	"isthmus.dev/isthmus/internal/hint"
+	"isthmus.dev/isthmus/internal/untrusted"
+	"isthmus.dev/isthmus/proxy/machine/workload"
 )
 
 // maxFrame bounds a message; the largest carry a whole environment.
@@ -211,7 +211,7 @@ func (c Conn) receiveText(header []byte, have int, message any) error {
 	if have == 0 {
 		return io.EOF
 	}
-	r := foreign.From("message", io.MultiReader(bytes.NewReader(header[:have]), c), 4+maxFrame)
+	r := untrusted.From("message", io.MultiReader(bytes.NewReader(header[:have]), c), 4+maxFrame)
 	text := r.Bytes("text", int(r.Uint32("length")), maxFrame)
 	if err := r.Err(); err != nil {
 		return fmt.Errorf("receive message: %w", err)

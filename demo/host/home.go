@@ -18,7 +18,7 @@ import (
 	"syscall"
 
 	"isthmus.dev/isthmus/demo/control"
-	"isthmus.dev/isthmus/demo/process"
+	"isthmus.dev/isthmus/demo/sandbox"
 	"isthmus.dev/isthmus/internal/atomicfile"
 	"isthmus.dev/isthmus/internal/exit"
 	"isthmus.dev/isthmus/internal/hint"
@@ -161,7 +161,7 @@ func (r record) process() (same, ended bool) {
 	if r.PID == 0 || r.BootID != bootID() {
 		return false, false
 	}
-	start, err := process.StartTime(r.PID)
+	start, err := sandbox.StartTime(r.PID)
 	ended = errors.Is(err, os.ErrProcessDone)
 	return (err == nil || ended) && start == r.StartTime, ended
 }

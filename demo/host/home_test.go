@@ -9,7 +9,7 @@ import (
 	"syscall"
 	"testing"
 
-	"isthmus.dev/isthmus/demo/process"
+	"isthmus.dev/isthmus/demo/sandbox"
 	"isthmus.dev/isthmus/internal/exit"
 	"isthmus.dev/isthmus/internal/hint"
 )
@@ -68,7 +68,7 @@ func TestLocate(t *testing.T) {
 // A record names a process only if that started when the record says.
 func TestAlive(t *testing.T) {
 	pid := os.Getpid()
-	start, err := process.StartTime(pid)
+	start, err := sandbox.StartTime(pid)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -13,7 +13,6 @@ import (
 	"syscall"
 
 	"isthmus.dev/isthmus/demo/control"
-	"isthmus.dev/isthmus/demo/process"
 	"isthmus.dev/isthmus/demo/sandbox"
 	"isthmus.dev/isthmus/demo/supervisor"
 	"isthmus.dev/isthmus/demo/topology"
@@ -141,7 +140,7 @@ func raiseFileLimit() {
 }
 
 func run(ctx context.Context, o order, tree *sandbox.Tree, doors supervisor.Doors, registrar supervisor.Registrar, out *json.Encoder, report *os.File) error {
-	start, err := process.StartTime(os.Getpid())
+	start, err := sandbox.StartTime(os.Getpid())
 	if err != nil {
 		return err
 	}

@@ -7,7 +7,7 @@ import (
 
 	"isthmus.dev/isthmus/demo/supervisor"
 	"isthmus.dev/isthmus/internal/hint"
-	"isthmus.dev/isthmus/internal/locate"
+	"isthmus.dev/isthmus/proxy/envoy/locate"
 )
 
 // EnvoyEnv names the Envoy to run where no flag does.

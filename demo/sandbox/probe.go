@@ -11,7 +11,7 @@ import (
 	"github.com/google/nftables/expr"
 	"golang.org/x/sys/unix"
 
-	"isthmus.dev/isthmus/demo/netns"
+	"isthmus.dev/isthmus/internal/netns"
 )
 
 // Step is one thing the demo needs of the kernel.

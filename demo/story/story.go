@@ -19,14 +19,13 @@ import (
 	"isthmus.dev/isthmus/demo/story/meter"
 	"isthmus.dev/isthmus/demo/topology"
 	"isthmus.dev/isthmus/internal/hint"
-	"isthmus.dev/isthmus/internal/output"
-	"isthmus.dev/isthmus/internal/screen"
+	"isthmus.dev/isthmus/internal/terminal"
 )
 
 // story is one telling.
 type story struct {
 	live     demo.Live
-	screen   *screen.Screen
+	screen   *terminal.Screen
 	commands commands
 	watch    *watch
 	loads    *loads
@@ -43,7 +42,7 @@ func Tell(ctx context.Context, live demo.Live) error {
 	if err != nil {
 		return fmt.Errorf("locate the isthmus binary: %w", err)
 	}
-	s := &story{live: live, screen: screen.New(os.Stdout, os.Getenv), commands: commands{program: program, dir: live.Document.Dir}}
+	s := &story{live: live, screen: terminal.NewScreen(os.Stdout, os.Getenv), commands: commands{program: program, dir: live.Document.Dir}}
 	if h, err := host.Locate(""); err != nil || h.Dir != live.Document.Dir || os.Getenv(host.DirEnv) != "" {
 		s.here = " --dir " + quoted(live.Document.Dir)
 	}
@@ -123,12 +122,12 @@ func (s *story) acts(ctx context.Context) int {
 
 // complain shows an error and what to do; the story goes on.
 func (s *story) complain(err error) {
-	lines := []string{"  ! " + output.Clean(err.Error())}
+	lines := []string{"  ! " + terminal.Clean(err.Error())}
 	if errors.Is(err, errLate) && hint.Of(err) == "" {
 		err = hint.Wrap(err, "this machine may be overloaded; the table below shows the current traffic")
 	}
 	if fix := hint.Of(err); fix != "" {
-		lines = append(lines, "    hint: "+output.Clean(fix))
+		lines = append(lines, "    hint: "+terminal.Clean(fix))
 	}
 	s.screen.Say(lines...)
 }
@@ -160,7 +159,7 @@ func (s *story) table(p meter.Point) []string {
 	for _, e := range s.live.Topology.Exported() {
 		exported = append(exported, meter.Service{Namespace: topology.Namespace, Name: e.Name})
 	}
-	heading := screen.Title(fmt.Sprintf("live traffic, as counted by %d sidecars", s.sidecars.Load()), width)
+	heading := terminal.Title(fmt.Sprintf("live traffic, as counted by %d sidecars", s.sidecars.Load()), width)
 	return append([]string{heading}, meter.Table(p.Rows(exported), l)...)
 }
 

@@ -11,7 +11,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
-	"isthmus.dev/isthmus/api/admin"
+	"isthmus.dev/isthmus/api/adminpb"
 	"isthmus.dev/isthmus/api/rpc/adminrpc"
 	"isthmus.dev/isthmus/demo/control"
 	"isthmus.dev/isthmus/demo/story/meter"
@@ -164,22 +164,22 @@ func (w *watch) ask(ctx context.Context) (told map[string]meter.Told, connected 
 	return told, connected
 }
 
-func askOne(ctx context.Context, cluster, socket string) (meter.Told, []*admin.Proxy, error) {
+func askOne(ctx context.Context, cluster, socket string) (meter.Told, []*adminpb.Proxy, error) {
 	conn, err := control.DialAdmin(socket)
 	if err != nil {
 		return meter.Told{}, nil, err
 	}
 	defer conn.Close()
 	client := adminrpc.NewMeshClient(conn)
-	status, err := client.ProxyStatus(ctx, &admin.ProxyStatusRequest{})
+	status, err := client.ProxyStatus(ctx, &adminpb.ProxyStatusRequest{})
 	if err != nil {
 		return meter.Told{}, nil, err
 	}
-	whole, err := adminrpc.Whole(client.Edges(ctx, &admin.EdgesRequest{WindowMs: all.Milliseconds()}))
+	whole, err := adminrpc.Whole(client.Edges(ctx, &adminpb.EdgesRequest{WindowMs: all.Milliseconds()}))
 	if err != nil {
 		return meter.Told{}, nil, err
 	}
-	now, err := adminrpc.Whole(client.Edges(ctx, &admin.EdgesRequest{WindowMs: recent.Milliseconds()}))
+	now, err := adminrpc.Whole(client.Edges(ctx, &adminpb.EdgesRequest{WindowMs: recent.Milliseconds()}))
 	if err != nil {
 		return meter.Told{}, nil, err
 	}

@@ -14,7 +14,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"isthmus.dev/isthmus/demo/control"
-	"isthmus.dev/isthmus/demo/process"
+	"isthmus.dev/isthmus/demo/sandbox"
 	"isthmus.dev/isthmus/demo/topology"
 	"isthmus.dev/isthmus/internal/hint"
 	"isthmus.dev/isthmus/mesh"
@@ -182,7 +182,7 @@ func (s *Supervisor) command(ctx context.Context, c *cluster, argv []string, std
 		return nil, fmt.Errorf("run %s: %w", argv[0], err)
 	}
 	defer func() { in.close(); out.close(); errs.close() }()
-	p, err := s.collector.Start(process.Spec{
+	p, err := s.collector.Start(sandbox.ProcessSpec{
 		Path: argv[0], Argv: argv, Env: environment(), Dir: c.data,
 		Files: []*os.File{in.r, out.w, errs.w}, Net: c.node.Namespace, Mounts: c.mounts, Umask: 0o077,
 	})
@@ -221,7 +221,7 @@ func (s *Supervisor) command(ctx context.Context, c *cluster, argv []string, std
 
 // commandError takes over the error that a failed command printed with -o json
 // as the last line of its standard error.
-func commandError(argv []string, status process.Status, stderr []byte) error {
+func commandError(argv []string, status sandbox.ProcessStatus, stderr []byte) error {
 	text := strings.TrimSpace(string(stderr))
 	last := text[strings.LastIndexByte(text, '\n')+1:]
 	var printed struct {

@@ -9,10 +9,10 @@ import (
 	"sync"
 
 	"isthmus.dev/isthmus/demo/control"
-	"isthmus.dev/isthmus/demo/netns"
-	"isthmus.dev/isthmus/demo/process"
+	"isthmus.dev/isthmus/demo/sandbox"
 	"isthmus.dev/isthmus/demo/topology"
 	"isthmus.dev/isthmus/internal/hint"
+	"isthmus.dev/isthmus/internal/netns"
 )
 
 // cluster is one running cluster.
@@ -50,7 +50,7 @@ type component struct {
 	op sync.Mutex
 
 	// Guarded by the cluster's mu.
-	process *process.Process
+	process *sandbox.Process
 	hostPID int
 	frozen  bool
 	// known is true once it was registered with the control plane.
@@ -58,14 +58,14 @@ type component struct {
 }
 
 // current is the component's process, nil if it does not run.
-func (c *cluster) current(co *component) *process.Process {
+func (c *cluster) current(co *component) *sandbox.Process {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return co.current()
 }
 
 // current needs the cluster's mu.
-func (co *component) current() *process.Process {
+func (co *component) current() *sandbox.Process {
 	if co.process == nil {
 		return nil
 	}

@@ -13,10 +13,10 @@ import (
 	"golang.org/x/sys/unix"
 
 	"isthmus.dev/isthmus/demo/control"
-	"isthmus.dev/isthmus/demo/netns"
-	"isthmus.dev/isthmus/demo/process"
+	"isthmus.dev/isthmus/demo/sandbox"
 	"isthmus.dev/isthmus/internal/exit"
 	"isthmus.dev/isthmus/internal/hint"
+	"isthmus.dev/isthmus/internal/netns"
 )
 
 // The exit codes of shells for a program that cannot be started.
@@ -39,7 +39,7 @@ func (s *Supervisor) exec(ctx context.Context, conn control.Conn, r control.Exec
 		return err
 	}
 	stdio, dir := files[:len(files)-1], files[len(files)-1]
-	spec := process.Spec{
+	spec := sandbox.ProcessSpec{
 		Path: lookPath(r.Argv[0], r.Env), Argv: r.Argv, Env: r.Env, Dir: workingDirectory(r.Dir, dir),
 		Files: stdio, Net: ns, Mounts: c.mounts, Umask: r.Umask,
 	}
@@ -86,7 +86,7 @@ func startFailed(conn control.Conn, r control.ExecRequest, err error) error {
 }
 
 // forwardSignals passes on what the caller sends until it hangs up.
-func forwardSignals(conn control.Conn, p *process.Process) {
+func forwardSignals(conn control.Conn, p *sandbox.Process) {
 	for {
 		var sig control.Signal
 		files, err := conn.Receive(&sig)

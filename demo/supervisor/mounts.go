@@ -7,7 +7,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"isthmus.dev/isthmus/demo/netns"
+	"isthmus.dev/isthmus/internal/netns"
 )
 
 // isolate makes a mount namespace in which each of the parent folders contains

@@ -7,7 +7,7 @@ import (
 	"slices"
 
 	"isthmus.dev/isthmus/demo/topology"
-	"isthmus.dev/isthmus/internal/cli/workload"
+	"isthmus.dev/isthmus/proxy/machine/workload"
 )
 
 // Registrar speaks to a control plane's admin API on behalf of `isthmus workload run`.

@@ -12,12 +12,12 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"isthmus.dev/isthmus/demo/capture"
 	"isthmus.dev/isthmus/demo/control"
-	"isthmus.dev/isthmus/demo/netns"
+	"isthmus.dev/isthmus/demo/pcap"
 	"isthmus.dev/isthmus/demo/topology"
 	"isthmus.dev/isthmus/internal/exit"
 	"isthmus.dev/isthmus/internal/hint"
+	"isthmus.dev/isthmus/internal/netns"
 )
 
 // serve answers control requests until ctx ends.
@@ -137,7 +137,7 @@ func (s *Supervisor) capture(conn control.Conn, r control.CaptureRequest) error 
 			return err
 		}
 	}
-	f, err := capture.Open(ns)
+	f, err := pcap.Open(ns)
 	if err != nil {
 		return err
 	}

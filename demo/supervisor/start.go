@@ -19,11 +19,11 @@ import (
 	"google.golang.org/grpc/health/grpc_health_v1"
 	"google.golang.org/grpc/status"
 
-	"isthmus.dev/isthmus/demo/process"
+	"isthmus.dev/isthmus/demo/sandbox"
 	"isthmus.dev/isthmus/demo/topology"
+	"isthmus.dev/isthmus/federation/streams/peering"
 	"isthmus.dev/isthmus/internal/backoff"
 	"isthmus.dev/isthmus/internal/hint"
-	"isthmus.dev/isthmus/internal/peering"
 )
 
 const (
@@ -78,7 +78,7 @@ func (s *Supervisor) start(ctx context.Context, c *cluster, list []*component) e
 }
 
 // launch starts a component unless it runs, and returns its process.
-func (s *Supervisor) launch(ctx context.Context, c *cluster, co *component) (*process.Process, error) {
+func (s *Supervisor) launch(ctx context.Context, c *cluster, co *component) (*sandbox.Process, error) {
 	co.op.Lock()
 	defer co.op.Unlock()
 	if p := c.current(co); p != nil {
@@ -128,8 +128,8 @@ func (s *Supervisor) launch(ctx context.Context, c *cluster, co *component) (*pr
 }
 
 // spec is how a component is started, but for its files.
-func (s *Supervisor) spec(c *cluster, co *component, token bool) process.Spec {
-	spec := process.Spec{Env: environment(), Dir: c.data, Net: c.node.Namespace, Mounts: c.mounts, Umask: 0o077}
+func (s *Supervisor) spec(c *cluster, co *component, token bool) sandbox.ProcessSpec {
+	spec := sandbox.ProcessSpec{Env: environment(), Dir: c.data, Net: c.node.Namespace, Mounts: c.mounts, Umask: 0o077}
 	switch co.Kind {
 	case topology.KindControlPlane:
 		spec.Argv = s.Programs.controlPlaneArgs(c.folders)
@@ -231,7 +231,7 @@ func tokenFile(token []byte) (*os.File, error) {
 }
 
 // awaitReady waits until the component answers, its process ends or time is up.
-func (s *Supervisor) awaitReady(ctx context.Context, c *cluster, co *component, p *process.Process) error {
+func (s *Supervisor) awaitReady(ctx context.Context, c *cluster, co *component, p *sandbox.Process) error {
 	timer := time.NewTimer(readyLimit)
 	defer timer.Stop()
 	var last error

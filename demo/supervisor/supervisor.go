@@ -22,11 +22,10 @@ import (
 
 	"isthmus.dev/isthmus/dashboard"
 	"isthmus.dev/isthmus/demo/control"
-	"isthmus.dev/isthmus/demo/netns"
-	"isthmus.dev/isthmus/demo/process"
 	"isthmus.dev/isthmus/demo/sandbox"
 	"isthmus.dev/isthmus/demo/topology"
-	"isthmus.dev/isthmus/internal/unixsocket"
+	"isthmus.dev/isthmus/internal/netlisten"
+	"isthmus.dev/isthmus/internal/netns"
 )
 
 // Options say what demo to run. They come from the parent, as JSON.
@@ -64,7 +63,7 @@ type Config struct {
 type Supervisor struct {
 	Config
 	topology  topology.Topology
-	collector *process.Collector
+	collector *sandbox.Collector
 	clusters  []*cluster
 	// starting bounds how many components start at once: a proxy needs a second
 	// of a processor, and all at once none would be ready in time.
@@ -90,7 +89,7 @@ func New(cfg Config) (*Supervisor, error) {
 	return &Supervisor{
 		Config:    cfg,
 		topology:  top,
-		collector: process.NewCollector(),
+		collector: sandbox.NewCollector(),
 		starting:  semaphore.NewWeighted(int64(max(4, 2*runtime.NumCPU()))),
 	}, nil
 }
@@ -98,7 +97,7 @@ func New(cfg Config) (*Supervisor, error) {
 // Run brings the demo up, calls ready once and serves until ctx ends. Then it
 // returns at once: what still runs ends with the process.
 func (s *Supervisor) Run(ctx context.Context, ready func(control.Document)) error {
-	listener, err := unixsocket.Listen(s.ControlSocket())
+	listener, err := netlisten.Private(s.ControlSocket())
 	if err != nil {
 		return fmt.Errorf("open the control socket: %w", err)
 	}

@@ -8,10 +8,10 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
-	"isthmus.dev/isthmus/demo/process"
+	"isthmus.dev/isthmus/demo/sandbox"
 	"isthmus.dev/isthmus/demo/topology"
-	"isthmus.dev/isthmus/internal/cli/workload"
 	"isthmus.dev/isthmus/internal/hint"
+	"isthmus.dev/isthmus/proxy/machine/workload"
 )
 
 // The command lines are the contract with the programs; no other cluster's
@@ -84,7 +84,7 @@ func TestCommandError(t *testing.T) {
 		{"nothing", "", "isthmus cluster join: exit code 1", "", ""},
 		{"JSON that is no error", "{}\n", "isthmus cluster join: exit code 1", "", "it printed: {}"},
 	} {
-		err := commandError(argv, process.Status{Code: 1}, []byte(tc.stderr))
+		err := commandError(argv, sandbox.ProcessStatus{Code: 1}, []byte(tc.stderr))
 		if err.Error() != tc.message || hint.CodeOf(err) != tc.code || hint.Of(err) != tc.hint {
 			t.Errorf("%s: %q, code %q, hint %q", tc.why, err, hint.CodeOf(err), hint.Of(err))
 		}

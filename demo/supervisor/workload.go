@@ -11,13 +11,13 @@ import (
 
 	"google.golang.org/protobuf/encoding/protojson"
 
-	workloadpb "isthmus.dev/isthmus/api/workload"
+	"isthmus.dev/isthmus/api/workloadpb"
 	"isthmus.dev/isthmus/demo/control"
 	"isthmus.dev/isthmus/demo/topology"
-	"isthmus.dev/isthmus/internal/cli/workload"
 	"isthmus.dev/isthmus/internal/exit"
 	"isthmus.dev/isthmus/internal/hint"
 	"isthmus.dev/isthmus/mesh"
+	"isthmus.dev/isthmus/proxy/machine/workload"
 )
 
 const (

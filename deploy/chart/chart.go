@@ -21,9 +21,9 @@ import (
 	"helm.sh/helm/v4/pkg/engine"
 	"helm.sh/helm/v4/pkg/strvals"
 
+	"isthmus.dev/isthmus/deploy/installation"
 	"isthmus.dev/isthmus/internal/exit"
 	"isthmus.dev/isthmus/internal/hint"
-	"isthmus.dev/isthmus/internal/installation"
 	"isthmus.dev/isthmus/internal/version"
 )
 

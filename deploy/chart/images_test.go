@@ -9,7 +9,7 @@ import (
 	"helm.sh/helm/v4/pkg/chart/common/util"
 	"helm.sh/helm/v4/pkg/engine"
 
-	"isthmus.dev/isthmus/internal/installation"
+	"isthmus.dev/isthmus/deploy/installation"
 )
 
 func TestNothingIsPulledFromThePlaceholder(t *testing.T) {

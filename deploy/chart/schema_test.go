@@ -7,7 +7,7 @@ import (
 	"slices"
 	"testing"
 
-	"isthmus.dev/isthmus/internal/golden"
+	"isthmus.dev/isthmus/test/kit/golden"
 )
 
 // stringMaps are the names of the values that map strings to strings.

@@ -14,7 +14,7 @@ import (
 
 	"go.yaml.in/yaml/v3"
 
-	"isthmus.dev/isthmus/internal/golden"
+	"isthmus.dev/isthmus/test/kit/golden"
 )
 
 const regenerate = `Generated from deploy/chart/values.yaml by "go test ./deploy/chart -run TestValues -update". Do not edit.`

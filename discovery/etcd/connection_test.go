@@ -10,8 +10,8 @@ import (
 	"go.etcd.io/etcd/api/v3/etcdserverpb"
 
 	"isthmus.dev/isthmus/config"
-	"isthmus.dev/isthmus/discovery/etcd/etcdtest"
-	"isthmus.dev/isthmus/internal/health"
+	"isthmus.dev/isthmus/mesh/health"
+	"isthmus.dev/isthmus/test/kit/etcdtest"
 )
 
 func TestNewConnectionsUseReplacedTLSFiles(t *testing.T) {

@@ -15,7 +15,7 @@ import (
 
 	"isthmus.dev/isthmus/internal/backoff"
 	"isthmus.dev/isthmus/internal/hint"
-	"isthmus.dev/isthmus/internal/limits"
+	"isthmus.dev/isthmus/mesh/limits"
 )
 
 // ReplicasPrefix starts every key that only a control plane with replicas has.

@@ -12,10 +12,10 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 
 	"isthmus.dev/isthmus/config"
-	"isthmus.dev/isthmus/discovery/etcd/etcdtest"
-	"isthmus.dev/isthmus/internal/health"
 	"isthmus.dev/isthmus/internal/hint"
 	"isthmus.dev/isthmus/mesh"
+	"isthmus.dev/isthmus/mesh/health"
+	"isthmus.dev/isthmus/test/kit/etcdtest"
 )
 
 // forever is a TTL that no test outlasts.

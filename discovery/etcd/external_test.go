@@ -8,8 +8,8 @@ import (
 	"go.etcd.io/etcd/server/v3/embed"
 
 	"isthmus.dev/isthmus/config"
-	"isthmus.dev/isthmus/discovery/etcd/etcdtest"
 	"isthmus.dev/isthmus/internal/hint"
+	"isthmus.dev/isthmus/test/kit/etcdtest"
 )
 
 // TestExternal uses a server that listens with mTLS, as an outside cluster does.

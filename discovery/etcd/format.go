@@ -6,7 +6,7 @@ import (
 
 	clientv3 "go.etcd.io/etcd/client/v3"
 
-	"isthmus.dev/isthmus/internal/dataformat"
+	"isthmus.dev/isthmus/mesh/dataformat"
 )
 
 const formatKey = prefix + dataformat.Name

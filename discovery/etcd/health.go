@@ -10,8 +10,8 @@ import (
 
 	clientv3 "go.etcd.io/etcd/client/v3"
 
-	"isthmus.dev/isthmus/internal/health"
-	"isthmus.dev/isthmus/internal/limits"
+	"isthmus.dev/isthmus/mesh/health"
+	"isthmus.dev/isthmus/mesh/limits"
 )
 
 // healthTimeout limits the requests of Health, which run in parallel.

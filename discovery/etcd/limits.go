@@ -18,7 +18,7 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 
 	"isthmus.dev/isthmus/internal/hint"
-	"isthmus.dev/isthmus/internal/limits"
+	"isthmus.dev/isthmus/mesh/limits"
 	"isthmus.dev/isthmus/trust/ca"
 )
 

@@ -19,11 +19,11 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 	"google.golang.org/grpc"
 
-	"isthmus.dev/isthmus/discovery/etcd/etcdtest"
 	"isthmus.dev/isthmus/internal/backoff"
-	"isthmus.dev/isthmus/internal/health"
 	"isthmus.dev/isthmus/internal/hint"
-	"isthmus.dev/isthmus/internal/limits"
+	"isthmus.dev/isthmus/mesh/health"
+	"isthmus.dev/isthmus/mesh/limits"
+	"isthmus.dev/isthmus/test/kit/etcdtest"
 )
 
 func TestReplicasWaitForSpaceInsteadOfLeading(t *testing.T) {

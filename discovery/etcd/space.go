@@ -6,7 +6,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"isthmus.dev/isthmus/internal/hint"
-	"isthmus.dev/isthmus/internal/limits"
+	"isthmus.dev/isthmus/mesh/limits"
 )
 
 // reserveBytes of the disk are left to etcd. A write that finds no room ends etcd for good (its log and its database

@@ -13,8 +13,8 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 	"google.golang.org/grpc"
 
-	"isthmus.dev/isthmus/discovery/etcd/etcdtest"
 	"isthmus.dev/isthmus/internal/hint"
+	"isthmus.dev/isthmus/test/kit/etcdtest"
 )
 
 // expectFiles reads a directory as a new leader does.

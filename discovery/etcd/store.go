@@ -13,8 +13,8 @@ import (
 
 	"isthmus.dev/isthmus/config"
 	"isthmus.dev/isthmus/internal/hint"
-	"isthmus.dev/isthmus/internal/limits"
 	"isthmus.dev/isthmus/mesh"
+	"isthmus.dev/isthmus/mesh/limits"
 )
 
 // Keys. Objects are at objects/<Kind>/<namespace>/<name>, what the control plane

@@ -13,8 +13,8 @@ import (
 	"k8s.io/apimachinery/pkg/util/rand"
 
 	"isthmus.dev/isthmus/internal/backoff"
-	"isthmus.dev/isthmus/internal/health"
 	"isthmus.dev/isthmus/mesh"
+	"isthmus.dev/isthmus/mesh/health"
 )
 
 const (

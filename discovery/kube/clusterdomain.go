@@ -9,9 +9,9 @@ import (
 	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
 	"k8s.io/apimachinery/pkg/runtime/schema"
 
-	"isthmus.dev/isthmus/internal/installation"
-	"isthmus.dev/isthmus/internal/ipstack"
+	"isthmus.dev/isthmus/deploy/installation"
 	"isthmus.dev/isthmus/mesh"
+	"isthmus.dev/isthmus/mesh/ipstack"
 )
 
 // installedDomain returns the cluster domain that the control plane runs with. It is empty if Isthmus is not installed or the

@@ -10,7 +10,7 @@ import (
 
 	"k8s.io/client-go/rest"
 
-	"isthmus.dev/isthmus/internal/health"
+	"isthmus.dev/isthmus/mesh/health"
 )
 
 func TestPodSecurityCheckReportsTheCNIPlugin(t *testing.T) {

@@ -16,9 +16,9 @@ import (
 	"k8s.io/apimachinery/pkg/runtime"
 	release "k8s.io/apimachinery/pkg/util/version"
 
-	"isthmus.dev/isthmus/discovery/kube/internal/corefile"
+	"isthmus.dev/isthmus/deploy/installation"
+	"isthmus.dev/isthmus/discovery/kube/corefile"
 	"isthmus.dev/isthmus/internal/hint"
-	"isthmus.dev/isthmus/internal/installation"
 )
 
 const (

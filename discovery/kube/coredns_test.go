@@ -9,7 +9,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
 
-	"isthmus.dev/isthmus/discovery/kube/internal/corefile"
+	"isthmus.dev/isthmus/discovery/kube/corefile"
 	"isthmus.dev/isthmus/internal/hint"
 )
 

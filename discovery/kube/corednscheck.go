@@ -11,10 +11,10 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
 
-	"isthmus.dev/isthmus/discovery/kube/internal/corefile"
-	"isthmus.dev/isthmus/internal/health"
+	"isthmus.dev/isthmus/discovery/kube/corefile"
 	"isthmus.dev/isthmus/internal/hint"
 	"isthmus.dev/isthmus/mesh"
+	"isthmus.dev/isthmus/mesh/health"
 )
 
 const dnsCheck = "clusterset-dns"

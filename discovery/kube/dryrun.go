@@ -14,9 +14,9 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/labels"
 
-	"isthmus.dev/isthmus/internal/health"
-	"isthmus.dev/isthmus/internal/several"
+	"isthmus.dev/isthmus/internal/hint"
 	"isthmus.dev/isthmus/mesh"
+	"isthmus.dev/isthmus/mesh/health"
 )
 
 // maxDryRuns is the number of injected namespaces in which a pod is tried. The help of `isthmus check` states it.
@@ -232,7 +232,7 @@ func judgeDryRuns(runs []dryRun, where trialNamespaces, webhookPort string) heal
 		for _, r := range by[v] {
 			all = append(all, r.namespace)
 		}
-		return several.Of(all, 5)
+		return hint.Several(all, 5)
 	}
 	check := health.Check{ID: "injection", Status: health.OK}
 	switch {

@@ -10,7 +10,7 @@ import (
 	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
 	"sigs.k8s.io/yaml"
 
-	"isthmus.dev/isthmus/internal/health"
+	"isthmus.dev/isthmus/mesh/health"
 )
 
 const (

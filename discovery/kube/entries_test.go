@@ -16,7 +16,7 @@ import (
 	discoveryv1 "k8s.io/api/discovery/v1"
 	"k8s.io/apimachinery/pkg/runtime/schema"
 
-	"isthmus.dev/isthmus/api/workload"
+	"isthmus.dev/isthmus/api/workloadpb"
 	"isthmus.dev/isthmus/config"
 	"isthmus.dev/isthmus/controlplane/analyze"
 	"isthmus.dev/isthmus/controlplane/translate"
@@ -238,7 +238,7 @@ func TestEntryCannotTakeAddressOfHeadlessPod(t *testing.T) {
 func resolver(t *testing.T, state xds.State) *net.Resolver {
 	addresses, records := map[string]netip.Addr{}, dns.Records{Addresses: map[string][]netip.Addr{}, Services: map[string][]dns.Service{}}
 	for r := range state.All(xds.NameTableType) {
-		table := &workload.NameTable{}
+		table := &workloadpb.NameTable{}
 		if err := r.Body.UnmarshalTo(table); err != nil {
 			t.Fatal(err)
 		}

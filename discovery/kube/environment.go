@@ -10,8 +10,8 @@ import (
 	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
 	"k8s.io/apimachinery/pkg/runtime/schema"
 
-	"isthmus.dev/isthmus/internal/health"
-	"isthmus.dev/isthmus/internal/several"
+	"isthmus.dev/isthmus/internal/hint"
+	"isthmus.dev/isthmus/mesh/health"
 )
 
 // CheckEnvironment checks the network plugin and the container runtimes for the installation in documents. It returns checks only
@@ -80,7 +80,7 @@ func (c *Client) checkSandboxes(ctx context.Context) []health.Check {
 		}
 	})
 	if len(pods) > 0 {
-		return []health.Check{{ID: "runtime", Status: health.Warn, Message: "gVisor has no nftables, so sidecars cannot work in " + several.Of(pods, 3),
+		return []health.Check{{ID: "runtime", Status: health.Warn, Message: "gVisor has no nftables, so sidecars cannot work in " + hint.Several(pods, 3),
 			Hint: "remove runtimeClassName from these pods, or label them " + labelInject + "=disabled"}}
 	}
 	return []health.Check{{ID: "runtime", Status: health.OK, Message: "pods with RuntimeClass " + strings.Join(sandboxes, " or ") + " run in gVisor and cannot have sidecars"}}

@@ -11,8 +11,8 @@ import (
 	"k8s.io/client-go/tools/cache"
 
 	"isthmus.dev/isthmus/config"
-	table "isthmus.dev/isthmus/internal/settings"
 	"isthmus.dev/isthmus/mesh"
+	table "isthmus.dev/isthmus/mesh/settings"
 	"isthmus.dev/isthmus/rule"
 )
 

@@ -15,8 +15,8 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
 
+	"isthmus.dev/isthmus/deploy/installation"
 	"isthmus.dev/isthmus/internal/hint"
-	"isthmus.dev/isthmus/internal/installation"
 	"isthmus.dev/isthmus/mesh"
 )
 

@@ -8,8 +8,8 @@ import (
 	corev1 "k8s.io/api/core/v1"
 
 	"isthmus.dev/isthmus/config"
-	"isthmus.dev/isthmus/internal/ipstack"
 	"isthmus.dev/isthmus/mesh"
+	"isthmus.dev/isthmus/mesh/ipstack"
 )
 
 func TestPodsAndServicesHaveTheStacksAddresses(t *testing.T) {

@@ -16,9 +16,9 @@ import (
 	"k8s.io/client-go/tools/cache"
 
 	"isthmus.dev/isthmus/config"
-	"isthmus.dev/isthmus/internal/health"
-	"isthmus.dev/isthmus/internal/several"
+	"isthmus.dev/isthmus/internal/hint"
 	"isthmus.dev/isthmus/mesh"
+	"isthmus.dev/isthmus/mesh/health"
 )
 
 // discoverEvery is how often the served APIs are discovered. discoverSoon is the pause during start-up.
@@ -212,6 +212,6 @@ func (s *Source) Checks() []health.Check {
 	if first == nil {
 		return nil
 	}
-	check.Message = fmt.Sprintf("cannot list %s, so changes to these objects have no effect: %s", several.Of(names, 3), strings.TrimSpace(first.Error()))
+	check.Message = fmt.Sprintf("cannot list %s, so changes to these objects have no effect: %s", hint.Several(names, 3), strings.TrimSpace(first.Error()))
 	return []health.Check{check}
 }

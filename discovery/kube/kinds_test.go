@@ -20,8 +20,8 @@ import (
 	featuretesting "k8s.io/client-go/features/testing"
 	"k8s.io/client-go/rest"
 
-	"isthmus.dev/isthmus/internal/health"
 	"isthmus.dev/isthmus/mesh"
+	"isthmus.dev/isthmus/mesh/health"
 )
 
 // inMemory is an API server without a network, for tests with a fake clock.

@@ -26,7 +26,7 @@ import (
 	"isthmus.dev/isthmus/controlplane/translate"
 	"isthmus.dev/isthmus/controlplane/translate/build"
 	"isthmus.dev/isthmus/controlplane/world"
-	"isthmus.dev/isthmus/internal/pmap"
+	"isthmus.dev/isthmus/internal/immutable"
 	"isthmus.dev/isthmus/mesh"
 )
 
@@ -283,7 +283,7 @@ func (p *modelPlane) serve(s *world.Snapshot) map[string]string {
 // settled is what proxies have once the identities of departed servers, which they accept for a while by design, have expired.
 func (p *modelPlane) settled() map[string]string {
 	s := *p.state.Snapshot()
-	s.Lingering = pmap.Map[mesh.ServiceName, mesh.Lingering]{}
+	s.Lingering = immutable.Map[mesh.ServiceName, mesh.Lingering]{}
 	return p.serve(&s)
 }
 

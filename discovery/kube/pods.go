@@ -14,10 +14,10 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
-	"isthmus.dev/isthmus/internal/ipstack"
-	"isthmus.dev/isthmus/internal/istiopod"
+	"isthmus.dev/isthmus/config/istio"
 	"isthmus.dev/isthmus/internal/yamlstream"
 	"isthmus.dev/isthmus/mesh"
+	"isthmus.dev/isthmus/mesh/ipstack"
 )
 
 // labelWorkload says what a workload is called where its calls are counted, as Istio has it.
@@ -33,7 +33,7 @@ func workloadOf(p *corev1.Pod, zone string, stack ipstack.Stack) *mesh.Workload 
 		ServiceAccount: p.Spec.ServiceAccountName, Zone: zone, Labels: maps.Clone(p.Labels), Ports: portsOf(p), Ready: ready(p),
 		Node: p.Spec.NodeName, HostNetwork: p.Spec.HostNetwork, Failed: failed(p), Terminating: p.DeletionTimestamp != nil,
 	}
-	w.IstioGateway = istiopod.IsRouter(p)
+	w.IstioGateway = istio.IsRouter(p)
 	if isEdge(p) {
 		w.Bare, w.Edge = false, true
 	} else if w.Bare && isGateway(p) {

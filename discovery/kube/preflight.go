@@ -11,9 +11,9 @@ import (
 	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
 	"k8s.io/apimachinery/pkg/runtime"
 
-	"isthmus.dev/isthmus/internal/health"
-	"isthmus.dev/isthmus/internal/several"
+	"isthmus.dev/isthmus/internal/hint"
 	"isthmus.dev/isthmus/mesh"
+	"isthmus.dev/isthmus/mesh/health"
 )
 
 // TryInstall sends the CRDs and pods of an installation through admission control as dry runs, and changes nothing.
@@ -61,7 +61,7 @@ func (c *Client) tryCRDs(ctx context.Context, all []*unstructured.Unstructured) 
 		default:
 			skipped = append(skipped, u.GetName())
 			check.Status, check.Hint = health.Warn, "no action is needed; isthmus install continues without them"
-			check.Message = fmt.Sprintf("the API server rejects the optional CRDs %s: %v", several.Of(skipped, 2), err)
+			check.Message = fmt.Sprintf("the API server rejects the optional CRDs %s: %v", hint.Several(skipped, 2), err)
 		}
 	}
 	return check, nil
@@ -180,7 +180,7 @@ func (c *Client) tryRedirect(ctx context.Context, all []*unstructured.Unstructur
 		if _, err := c.createPod(ctx, pod, true); rejected(err) {
 			refused = append(refused, namespace)
 			check.Status, check.Hint = health.Warn, sidecarRefusalHint(err.Error())
-			check.Message = fmt.Sprintf("pods with a sidecar would be rejected in %s: %v", several.Of(refused, 5), err)
+			check.Message = fmt.Sprintf("pods with a sidecar would be rejected in %s: %v", hint.Several(refused, 5), err)
 		} else if err == nil && len(refused) == 0 {
 			check.Message = "admission control accepts the init container that redirects traffic"
 		}

@@ -17,19 +17,19 @@ import (
 	"k8s.io/apimachinery/pkg/labels"
 	"k8s.io/apimachinery/pkg/runtime/schema"
 
-	"isthmus.dev/isthmus/api/admin"
+	"isthmus.dev/isthmus/api/adminpb"
 	"isthmus.dev/isthmus/api/rpc/adminrpc"
-	"isthmus.dev/isthmus/internal/health"
 	"isthmus.dev/isthmus/internal/hint"
-	"isthmus.dev/isthmus/internal/istiotrust"
 	"isthmus.dev/isthmus/mesh"
+	"isthmus.dev/isthmus/mesh/health"
+	"isthmus.dev/isthmus/rule/istiotrust"
 )
 
 // oldest is the first version of Kubernetes, 1.oldest, whose sidecars end with their pod's other containers without more being said (KEP-753).
 const oldest = 31
 
 // Prerequisites tells what stands in the way of what documents would install. An error is of a server that does not answer.
-func (c *Client) Prerequisites(ctx context.Context, documents []byte) ([]*admin.Check, error) {
+func (c *Client) Prerequisites(ctx context.Context, documents []byte) ([]*adminpb.Check, error) {
 	all, err := parse(documents)
 	if err != nil {
 		return nil, err

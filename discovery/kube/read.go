@@ -18,9 +18,9 @@ import (
 	"k8s.io/client-go/tools/pager"
 
 	"isthmus.dev/isthmus/config"
-	"isthmus.dev/isthmus/internal/ipstack"
-	"isthmus.dev/isthmus/internal/istioinstall"
+	"isthmus.dev/isthmus/config/istio"
 	"isthmus.dev/isthmus/mesh"
+	"isthmus.dev/isthmus/mesh/ipstack"
 )
 
 // istioProxy is the name of the container of Istio's sidecar.
@@ -43,7 +43,7 @@ type Contents struct {
 	ClusterDomain mesh.ClusterDomain
 	IPStack       ipstack.Stack
 	// Meshed are the pods and WorkloadEntries that belong to Istio or have an Isthmus proxy.
-	Meshed []istioinstall.Pod
+	Meshed []istio.Pod
 
 	entries map[mesh.WorkloadName]entry
 }

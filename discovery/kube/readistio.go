@@ -7,46 +7,46 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
 
-	"isthmus.dev/isthmus/internal/istioinstall"
-	"isthmus.dev/isthmus/internal/istiotrust"
-	meshsettings "isthmus.dev/isthmus/internal/settings"
+	"isthmus.dev/isthmus/config/istio"
 	"isthmus.dev/isthmus/mesh"
+	meshsettings "isthmus.dev/isthmus/mesh/settings"
+	"isthmus.dev/isthmus/rule/istiotrust"
 )
 
 func (c *Contents) notePod(p *corev1.Pod) {
-	if role := migrationRole(p); role != istioinstall.None {
-		c.Meshed = append(c.Meshed, istioinstall.Pod{Namespace: p.Namespace, Name: p.Name, Role: role})
+	if role := migrationRole(p); role != istio.None {
+		c.Meshed = append(c.Meshed, istio.Pod{Namespace: p.Namespace, Name: p.Name, Role: role})
 	}
 }
 
 func (c *Contents) noteEntry(u *unstructured.Unstructured) {
 	if u.GetAnnotations()[meshsettings.Proxy.Key] == "istio" {
-		c.Meshed = append(c.Meshed, istioinstall.Pod{Namespace: u.GetNamespace(), Name: u.GetName(), Role: istioinstall.IstioSidecar})
+		c.Meshed = append(c.Meshed, istio.Pod{Namespace: u.GetNamespace(), Name: u.GetName(), Role: istio.IstioSidecar})
 	}
 }
 
-func migrationRole(p *corev1.Pod) istioinstall.Role {
+func migrationRole(p *corev1.Pod) istio.Role {
 	containers := slices.Concat(p.Spec.InitContainers, p.Spec.Containers)
 	proxy := slices.IndexFunc(containers, func(c corev1.Container) bool { return c.Name == istioProxy })
 	switch {
 	case p.Status.Phase == corev1.PodSucceeded, p.Status.Phase == corev1.PodFailed, p.Namespace == mesh.SystemNamespace:
-		return istioinstall.None
+		return istio.None
 	case isGateway(p), hasSidecar(p) && p.Labels[istiotrust.Label] == istiotrust.Mutual:
-		return istioinstall.Isthmus
+		return istio.Isthmus
 	case hasSidecar(p):
-		return istioinstall.IsthmusUnlabelled
+		return istio.IsthmusUnlabelled
 	case p.Labels["app"] == "istiod":
-		return istioinstall.Istiod
+		return istio.Istiod
 	case p.Labels["k8s-app"] == "istio-cni-node":
-		return istioinstall.IstioCNI
+		return istio.IstioCNI
 	case p.Annotations["ambient.istio.io/redirection"] == "enabled":
-		return istioinstall.IstioAmbient
+		return istio.IstioAmbient
 	case proxy < 0, slices.Contains(containers[proxy].Args, "ztunnel"): // its container has the proxy's name
-		return istioinstall.None
+		return istio.None
 	case strings.Contains(p.Labels["istio"], "egressgateway"):
-		return istioinstall.IstioEgress
+		return istio.IstioEgress
 	case strings.Contains(p.Labels["istio"], "ingressgateway"), slices.Contains(containers[proxy].Args, "router"):
-		return istioinstall.IstioIngress
+		return istio.IstioIngress
 	}
-	return istioinstall.IstioSidecar
+	return istio.IstioSidecar
 }

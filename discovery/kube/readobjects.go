@@ -11,7 +11,7 @@ import (
 	"k8s.io/apimachinery/pkg/runtime/schema"
 
 	"isthmus.dev/isthmus/config"
-	"isthmus.dev/isthmus/internal/installation"
+	"isthmus.dev/isthmus/deploy/installation"
 	"isthmus.dev/isthmus/mesh"
 )
 

@@ -13,9 +13,9 @@ import (
 	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
 	"k8s.io/apimachinery/pkg/runtime/schema"
 
+	"isthmus.dev/isthmus/deploy/installation"
 	"isthmus.dev/isthmus/internal/backoff"
 	"isthmus.dev/isthmus/internal/hint"
-	"isthmus.dev/isthmus/internal/installation"
 	"isthmus.dev/isthmus/mesh"
 )
 

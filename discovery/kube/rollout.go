@@ -14,7 +14,7 @@ import (
 	"k8s.io/apimachinery/pkg/labels"
 	"k8s.io/apimachinery/pkg/runtime/schema"
 
-	"isthmus.dev/isthmus/internal/installation"
+	"isthmus.dev/isthmus/deploy/installation"
 	"isthmus.dev/isthmus/mesh"
 )
 

@@ -8,8 +8,8 @@ import (
 
 	discoveryv1 "k8s.io/api/discovery/v1"
 
-	"isthmus.dev/isthmus/internal/ipstack"
 	"isthmus.dev/isthmus/mesh"
+	"isthmus.dev/isthmus/mesh/ipstack"
 )
 
 // serviceOf is the service that a slice is of; without a name it is of none.

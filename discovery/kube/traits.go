@@ -9,8 +9,8 @@ import (
 	"k8s.io/apimachinery/pkg/runtime"
 
 	"isthmus.dev/isthmus/config"
-	"isthmus.dev/isthmus/internal/ipstack"
 	"isthmus.dev/isthmus/mesh"
+	"isthmus.dev/isthmus/mesh/ipstack"
 )
 
 // compiledService is [compiled] for a Service. Its value is a *mesh.Service, a *mesh.Bypassed or a *mesh.ClusterSetIP.

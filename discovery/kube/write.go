@@ -11,7 +11,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
 
-	"isthmus.dev/isthmus/api/admin"
+	"isthmus.dev/isthmus/api/adminpb"
 	"isthmus.dev/isthmus/config"
 	"isthmus.dev/isthmus/internal/hint"
 	"isthmus.dev/isthmus/mesh"
@@ -22,7 +22,7 @@ const writer = "isthmus"
 
 // Write makes changes of objects, with the rights of the client's account. All are tried before the first is made: an API server has no
 // transactions.
-func (c *Client) Write(ctx context.Context, changes []*admin.Write) error {
+func (c *Client) Write(ctx context.Context, changes []*adminpb.Write) error {
 	for _, dry := range [][]string{{metav1.DryRunAll}, nil} {
 		for _, change := range changes {
 			if err := c.write(ctx, change, dry); err != nil {
@@ -33,7 +33,7 @@ func (c *Client) Write(ctx context.Context, changes []*admin.Write) error {
 	return nil
 }
 
-func (c *Client) explainWrite(err error, w *admin.Write) error {
+func (c *Client) explainWrite(err error, w *adminpb.Write) error {
 	name := mesh.ObjectName{Kind: w.GetKind(), Namespace: w.GetNamespace(), Name: w.GetName()}
 	switch {
 	case apierrors.IsConflict(err), apierrors.IsAlreadyExists(err):
@@ -44,7 +44,7 @@ func (c *Client) explainWrite(err error, w *admin.Write) error {
 	return explain(err, c.connection.Host, "write "+name.String())
 }
 
-func (c *Client) write(ctx context.Context, w *admin.Write, dry []string) error {
+func (c *Client) write(ctx context.Context, w *adminpb.Write, dry []string) error {
 	resource, err := resourceOf(w.GetKind())
 	if err != nil {
 		return err

@@ -24,10 +24,10 @@ import (
 	"syscall"
 	"time"
 
-	pb "isthmus.dev/isthmus/api/audit"
+	"isthmus.dev/isthmus/api/peer/auditpb"
 	"isthmus.dev/isthmus/internal/bell"
 	"isthmus.dev/isthmus/internal/hint"
-	"isthmus.dev/isthmus/internal/rootkey"
+	"isthmus.dev/isthmus/trust/rootkey"
 	"isthmus.dev/isthmus/trust/store"
 )
 
@@ -369,13 +369,13 @@ func (l *Log) Verify() ([]Gap, error) {
 
 // After is for the authority: what a member lacks whose log ends at head, 1 MiB at most, and the head that the member has
 // then, with which to ask for more. Nil: it lacks nothing. A head that this log does not know gets all there is.
-func (l *Log) After(head Head) (*pb.AuditEntries, Head) { return l.present.Load().after(head) }
+func (l *Log) After(head Head) (*auditpb.AuditEntries, Head) { return l.present.Load().after(head) }
 
 // Take is for a member: it adds what the authority sent, whose word it is that these are the entries; Has then says whether
 // they are those of the document. Entries that are held already are passed over. What is held instead, since a former
 // authority wrote it and the present one never saw it, is moved to the file whose path is returned, for a person to look
 // at. The code audit_behind is an error of entries that follow none that is held: ask for those after Head.
-func (l *Log) Take(w *pb.AuditEntries) (replaced string, err error) {
+func (l *Log) Take(w *auditpb.AuditEntries) (replaced string, err error) {
 	batch, err := readBatch(w)
 	if err != nil {
 		return "", err

@@ -16,7 +16,7 @@ import (
 	"syscall"
 	"testing"
 
-	pb "isthmus.dev/isthmus/api/audit"
+	"isthmus.dev/isthmus/api/peer/auditpb"
 	"isthmus.dev/isthmus/internal/hint"
 )
 
@@ -306,7 +306,7 @@ func TestRestored(t *testing.T) {
 	if _, err := opened(t, filepath.Join(dir, "new")).Take(w); hint.CodeOf(err) != "audit_behind" {
 		t.Errorf("entries from the middle: %v", err)
 	}
-	if _, err := old.Take(&pb.AuditEntries{Entries: [][]byte{make([]byte, maxBatch+1)}}); err == nil {
+	if _, err := old.Take(&auditpb.AuditEntries{Entries: [][]byte{make([]byte, maxBatch+1)}}); err == nil {
 		t.Error("a message above its bound was read")
 	}
 }

@@ -18,7 +18,7 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
-	pb "isthmus.dev/isthmus/api/audit"
+	"isthmus.dev/isthmus/api/peer/auditpb"
 	"isthmus.dev/isthmus/internal/hint"
 )
 
@@ -132,9 +132,9 @@ func (c chain) has(head Head) bool {
 }
 
 // next makes the entry that follows. known is one that exists though it may be missing here; zero: there is none.
-func (c chain) next(e Entry, known Head, now time.Time) *pb.AuditEntry {
+func (c chain) next(e Entry, known Head, now time.Time) *auditpb.AuditEntry {
 	last, top := c.end()
-	w := &pb.AuditEntry{
+	w := &auditpb.AuditEntry{
 		TimeUnixMs: now.UnixMilli(), Actor: tidy(e.Actor, maxName), Action: tidy(string(e.Action), maxName), Object: tidy(e.Object, maxName),
 		Detail: map[string]string{},
 	}
@@ -155,7 +155,7 @@ func (c chain) next(e Entry, known Head, now time.Time) *pb.AuditEntry {
 }
 
 // seal encodes an entry of ours.
-func seal(w *pb.AuditEntry) (record, error) {
+func seal(w *auditpb.AuditEntry) (record, error) {
 	raw, err := proto.MarshalOptions{Deterministic: true}.Marshal(w)
 	if err != nil {
 		return record{}, fmt.Errorf("encode entry %d of the audit log: %w", w.Seq, err)
@@ -168,7 +168,7 @@ func read(raw []byte) (record, error) {
 	if len(raw) > maxEntry {
 		return record{}, fmt.Errorf("audit log entry has %d bytes (limit %d)", len(raw), maxEntry)
 	}
-	var w pb.AuditEntry
+	var w auditpb.AuditEntry
 	if err := proto.Unmarshal(raw, &w); err != nil {
 		return record{}, fmt.Errorf("cannot decode an audit log entry: %w", err)
 	}
@@ -191,7 +191,7 @@ func read(raw []byte) (record, error) {
 }
 
 // isTidy tells whether the text of an entry is what tidy leaves.
-func isTidy(w *pb.AuditEntry) bool {
+func isTidy(w *auditpb.AuditEntry) bool {
 	ok := w.Action != "" && len(w.Detail) <= maxDetail
 	for _, name := range []string{w.Actor, w.Action, w.Object} {
 		ok = ok && tidy(name, maxName) == name
@@ -220,7 +220,7 @@ func tidy(s string, most int) string {
 	return s[:end] + "…"
 }
 
-func mark(h Head) *pb.AuditMark { return &pb.AuditMark{Seq: h.Seq, Hash: hashOf(h)} }
+func mark(h Head) *auditpb.AuditMark { return &auditpb.AuditMark{Seq: h.Seq, Hash: hashOf(h)} }
 
 // hashOf is nil for the zero Head.
 func hashOf(h Head) []byte {
@@ -230,7 +230,7 @@ func hashOf(h Head) []byte {
 	return h.Hash[:]
 }
 
-func unmark(m *pb.AuditMark) (*Head, error) {
+func unmark(m *auditpb.AuditMark) (*Head, error) {
 	if m == nil {
 		return nil, nil
 	}
@@ -243,7 +243,7 @@ func unmark(m *pb.AuditMark) (*Head, error) {
 
 // entry is r for people. A damaged line is one, too.
 func (r *record) entry() Entry {
-	var w pb.AuditEntry
+	var w auditpb.AuditEntry
 	if r.damaged || proto.Unmarshal(r.raw, &w) != nil {
 		return Entry{Seq: r.Seq, Action: Damaged}
 	}
@@ -382,11 +382,11 @@ func countDamaged(records []record) (n int) {
 
 // after gives what who holds the log up to at lacks, as far as it fits into a message, and where that ends. Damaged lines
 // are left out; what they have torn off begins a message of its own.
-func (c chain) after(at Head) (*pb.AuditEntries, Head) {
+func (c chain) after(at Head) (*auditpb.AuditEntries, Head) {
 	if last, _ := c.end(); last == at {
 		return nil, at
 	}
-	out, size := &pb.AuditEntries{}, 0
+	out, size := &auditpb.AuditEntries{}, 0
 	i := c.whole(c.from(at.Seq + 1))
 	if i == len(c.records) || !c.records[i].follows(at) {
 		i, out.Begins = c.unbroken(), true
@@ -426,7 +426,7 @@ func (c chain) unbroken() int {
 }
 
 // readBatch decodes the entries of a message. They have to lead to each other.
-func readBatch(w *pb.AuditEntries) ([]record, error) {
+func readBatch(w *auditpb.AuditEntries) ([]record, error) {
 	size := 0
 	for _, raw := range w.GetEntries() {
 		size += max(len(raw), 1)

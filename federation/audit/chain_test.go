@@ -9,7 +9,7 @@ import (
 	"testing"
 	"time"
 
-	pb "isthmus.dev/isthmus/api/audit"
+	"isthmus.dev/isthmus/api/peer/auditpb"
 	"isthmus.dev/isthmus/internal/hint"
 )
 
@@ -284,9 +284,9 @@ func FuzzTake(f *testing.F) {
 	f.Add(add(f, chain{}, "west", c.records[1].Head).records[0].raw, []byte{}, true)
 	f.Add(make([]byte, maxEntry), []byte(strings.Repeat("\x3a\x04\x0a\x00\x12\x00", maxEntry/6)), true)
 	f.Fuzz(func(t *testing.T, a, b []byte, begins bool) {
-		batch, err := readBatch(&pb.AuditEntries{Entries: [][]byte{a, b}, Begins: begins})
+		batch, err := readBatch(&auditpb.AuditEntries{Entries: [][]byte{a, b}, Begins: begins})
 		if err != nil {
-			if batch, err = readBatch(&pb.AuditEntries{Entries: [][]byte{a}, Begins: begins}); err != nil {
+			if batch, err = readBatch(&auditpb.AuditEntries{Entries: [][]byte{a}, Begins: begins}); err != nil {
 				return
 			}
 		}

@@ -7,7 +7,7 @@ import (
 	"testing"
 
 	"isthmus.dev/isthmus/internal/hint"
-	"isthmus.dev/isthmus/internal/rootkey"
+	"isthmus.dev/isthmus/trust/rootkey"
 )
 
 func TestCheckpointWaitsForTheKeyStoreWithinALimit(t *testing.T) {

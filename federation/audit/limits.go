@@ -3,7 +3,7 @@ package audit
 import (
 	"path/filepath"
 
-	"isthmus.dev/isthmus/internal/limits"
+	"isthmus.dev/isthmus/mesh/limits"
 )
 
 // Limits returns the log's share of the size at which it rejects entries. It passes four fifths only while no checkpoint can be signed.

@@ -8,8 +8,8 @@ import (
 
 	"google.golang.org/protobuf/encoding/protowire"
 
-	pb "isthmus.dev/isthmus/api/catalogue"
-	"isthmus.dev/isthmus/internal/foreign"
+	"isthmus.dev/isthmus/api/peer/cataloguepb"
+	"isthmus.dev/isthmus/internal/untrusted"
 )
 
 // What a peer may send. Checked before decoding, because a decoded message takes many times its size on the wire.
@@ -50,7 +50,7 @@ const (
 	perService, perCatalogue = 256, 64 << 10
 )
 
-// field numbers of api/catalogue/catalogue.proto whose count is bounded.
+// field numbers of api/peer/cataloguepb/catalogue.proto whose count is bounded.
 const (
 	fieldSnapshotManifest, fieldSnapshotServices = 1, 2
 	fieldDeltaManifest, fieldDeltaChanged        = 2, 3
@@ -128,7 +128,7 @@ type limits map[protowire.Number]int
 // says, all others together at most maxFields times. Inside, if not nil, sees each length-delimited value.
 func scan(raw []byte, most limits, inside func(field protowire.Number, value []byte) error) error {
 	seen, others := make(map[protowire.Number]int, len(most)), 0
-	r := foreign.New("message", raw)
+	r := untrusted.New("message", raw)
 	for r.Left() > 0 {
 		tag := r.Uvarint("tag")
 		field, kind := protowire.DecodeTag(tag)
@@ -156,7 +156,7 @@ func scan(raw []byte, most limits, inside func(field protowire.Number, value []b
 }
 
 // fieldValue takes the value of a field; of a length-delimited one it gives the contents. Groups are not used here.
-func fieldValue(r *foreign.Reader, kind protowire.Type) []byte {
+func fieldValue(r *untrusted.Reader, kind protowire.Type) []byte {
 	switch kind {
 	case protowire.VarintType:
 		r.Uvarint("number")
@@ -173,7 +173,7 @@ func fieldValue(r *foreign.Reader, kind protowire.Type) []byte {
 }
 
 // checkSigned bounds a decoded signed manifest, and the payload before it is decoded.
-func checkSigned(m *pb.SignedManifest) error {
+func checkSigned(m *cataloguepb.SignedManifest) error {
 	switch {
 	case m == nil:
 		return errors.New("catalogue has no manifest")

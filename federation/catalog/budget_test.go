@@ -10,7 +10,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 	"pgregory.net/rapid"
 
-	"isthmus.dev/isthmus/internal/pmap"
+	"isthmus.dev/isthmus/internal/immutable"
 	"isthmus.dev/isthmus/mesh"
 	"isthmus.dev/isthmus/rule"
 )
@@ -293,7 +293,7 @@ func TestReckon(t *testing.T) {
 		{"one more than there may be", add(exporting(MaxServices, 1), nil), []string{mesh.CodeExportTooMany + " Service shop/s09999"}},
 		{"exported already", add(full, &mesh.Export{}), nil},
 		{"in no federation", View{Services: add(full, nil).Services}, nil},
-		{"a service that is not there", View{Trust: full.Trust, Services: pmap.Map[mesh.ServiceName, mesh.Service]{}}, nil},
+		{"a service that is not there", View{Trust: full.Trust, Services: immutable.Map[mesh.ServiceName, mesh.Service]{}}, nil},
 	}
 	for _, tt := range tests {
 		var got []string

@@ -21,7 +21,7 @@ import (
 	"crypto/sha256"
 	"slices"
 
-	pb "isthmus.dev/isthmus/api/catalogue"
+	"isthmus.dev/isthmus/api/peer/cataloguepb"
 	"isthmus.dev/isthmus/mesh"
 	"isthmus.dev/isthmus/rule"
 )
@@ -40,7 +40,7 @@ type Holding struct {
 	// zero: they are the receiver's to set, on a copy (see [Observe]).
 	Catalogue *mesh.Catalogue
 	// Manifest is the signed part.
-	Manifest *pb.SignedManifest
+	Manifest *cataloguepb.SignedManifest
 	// Findings are the services left out or reduced, and why.
 	Findings []mesh.Finding
 	// IssuedUnix is the exporter's own clock when it signed, for people only: nothing may depend on it.
@@ -111,8 +111,8 @@ func (h *Holding) SignerKey() *ecdsa.PublicKey {
 }
 
 // Wire is the form on the stream and on disk.
-func (h *Holding) Wire() *pb.Snapshot {
-	s := &pb.Snapshot{Manifest: h.Manifest, Services: make([][]byte, len(h.entries))}
+func (h *Holding) Wire() *cataloguepb.Snapshot {
+	s := &cataloguepb.Snapshot{Manifest: h.Manifest, Services: make([][]byte, len(h.entries))}
 	for i, e := range h.entries {
 		s.Services[i] = e.encoded
 	}
@@ -137,11 +137,11 @@ func sameEntries(a, b []*entry) bool {
 }
 
 // VersionToWire and VersionFromWire convert versions; a missing one is zero.
-func VersionToWire(v mesh.CatalogueVersion) *pb.Version {
-	return &pb.Version{Incarnation: v.Incarnation, Revision: v.Revision, Sequence: v.Sequence}
+func VersionToWire(v mesh.CatalogueVersion) *cataloguepb.Version {
+	return &cataloguepb.Version{Incarnation: v.Incarnation, Revision: v.Revision, Sequence: v.Sequence}
 }
 
 // VersionFromWire is the inverse of [VersionToWire].
-func VersionFromWire(v *pb.Version) mesh.CatalogueVersion {
+func VersionFromWire(v *cataloguepb.Version) mesh.CatalogueVersion {
 	return mesh.CatalogueVersion{Incarnation: v.GetIncarnation(), Revision: v.GetRevision(), Sequence: v.GetSequence()}
 }

@@ -15,9 +15,8 @@ import (
 	"github.com/google/go-cmp/cmp"
 	"google.golang.org/protobuf/proto"
 
-	pb "isthmus.dev/isthmus/api/catalogue"
-	"isthmus.dev/isthmus/federation/internal/edition"
-	"isthmus.dev/isthmus/federation/internal/testca"
+	"isthmus.dev/isthmus/api/peer/cataloguepb"
+	"isthmus.dev/isthmus/federation/federationtest"
 	"isthmus.dev/isthmus/mesh"
 	"isthmus.dev/isthmus/rule"
 )
@@ -26,26 +25,26 @@ const west mesh.ClusterName = "west"
 
 // world is what the tests of one exporter and one receiver share.
 type world struct {
-	ca     *testca.CA
+	ca     *federationtest.CA
 	signer Signer
 	from   Exporter
 }
 
 func newWorld(t testing.TB) *world {
-	ca := testca.New(t)
+	ca := federationtest.New(t)
 	return &world{ca: ca, signer: signerOf(ca, west, mesh.PathCatalog), from: Exporter{
-		Federation: testca.Federation, Verifier: ca.Verifier("east", west),
+		Federation: federationtest.Federation, Verifier: ca.Verifier("east", west),
 		Member: &mesh.Member{Name: west, Incarnation: 7, Namespaces: []string{"shop"}},
 	}}
 }
 
-func signerOf(ca *testca.CA, cluster mesh.ClusterName, path string) Signer {
+func signerOf(ca *federationtest.CA, cluster mesh.ClusterName, path string) Signer {
 	leaf := ca.LeafFor(cluster, path, []x509.ExtKeyUsage{x509.ExtKeyUsageCodeSigning})
 	return Signer{Key: leaf.PrivateKey.(crypto.Signer), Chain: leaf.Certificate}
 }
 
 // tlsSigner has the right name and the usages of a TLS end.
-func tlsSigner(ca *testca.CA) Signer {
+func tlsSigner(ca *federationtest.CA) Signer {
 	leaf := ca.LeafFor(west, mesh.PathCatalog, []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth, x509.ExtKeyUsageClientAuth})
 	return Signer{Key: leaf.PrivateKey.(crypto.Signer), Chain: leaf.Certificate}
 }
@@ -84,7 +83,7 @@ func inUse(services ...*mesh.ExportedService) map[mesh.ServiceName]*mesh.Exporte
 
 func (w *world) draft(revision, sequence uint64) Draft {
 	return Draft{
-		Cluster: west, Federation: testca.Federation, IssuedUnix: 1,
+		Cluster: west, Federation: federationtest.Federation, IssuedUnix: 1,
 		Version: mesh.CatalogueVersion{Incarnation: 7, Revision: revision, Sequence: sequence},
 	}
 }
@@ -131,20 +130,20 @@ func TestVerifyGivesWhatWasSigned(t *testing.T) {
 
 func TestVerifyRefuses(t *testing.T) {
 	w := newWorld(t)
-	other := testca.New(t)
-	good := func() *pb.Snapshot {
+	other := federationtest.New(t)
+	good := func() *cataloguepb.Snapshot {
 		return proto.CloneOf(w.sign(t, 2, 5, service("shop", "inventory", 1), service("shop", "reviews", 2)).Wire())
 	}
-	by := func(s Signer, d Draft) *pb.Snapshot {
+	by := func(s Signer, d Draft) *cataloguepb.Snapshot {
 		h, err := sign(d, entriesOf(t, service("shop", "reviews", 2)), false, s)
 		if err != nil {
 			t.Fatal(err)
 		}
 		return h.Wire()
 	}
-	resigned := func(change func(*pb.Manifest)) *pb.Snapshot {
+	resigned := func(change func(*cataloguepb.Manifest)) *cataloguepb.Snapshot {
 		s := good()
-		var m pb.Manifest
+		var m cataloguepb.Manifest
 		if err := proto.Unmarshal(s.Manifest.Payload, &m); err != nil {
 			t.Fatal(err)
 		}
@@ -153,43 +152,43 @@ func TestVerifyRefuses(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		signature, err := w.signer.Key.Sign(nil, edition.Digest(payload), crypto.SHA256)
+		signature, err := w.signer.Key.Sign(nil, EditionDigest(payload), crypto.SHA256)
 		if err != nil {
 			t.Fatal(err)
 		}
 		s.Manifest.Payload, s.Manifest.Signature = payload, signature
 		return s
 	}
-	edit := func(change func(*pb.Snapshot)) *pb.Snapshot { s := good(); change(s); return s }
+	edit := func(change func(*cataloguepb.Snapshot)) *cataloguepb.Snapshot { s := good(); change(s); return s }
 	tests := []struct {
 		reason string
-		wire   *pb.Snapshot
+		wire   *cataloguepb.Snapshot
 		want   string
 	}{
-		{"nothing at all", &pb.Snapshot{}, "no manifest"},
-		{"payload changed after signing", edit(func(s *pb.Snapshot) { s.Manifest.Payload[9] ^= 1 }), "signature does not match"},
-		{"signature of another domain", edit(func(s *pb.Snapshot) { s.Manifest.Signature[9] ^= 1 }), "signature does not match"},
-		{"no certificate", edit(func(s *pb.Snapshot) { s.Manifest.Chain = nil }), "0 certificates"},
-		{"endless chain", edit(func(s *pb.Snapshot) { s.Manifest.Chain = make([][]byte, 9) }), "9 certificates"},
-		{"certificate is noise", edit(func(s *pb.Snapshot) { s.Manifest.Chain[0] = []byte("x") }), "verify certificate"},
+		{"nothing at all", &cataloguepb.Snapshot{}, "no manifest"},
+		{"payload changed after signing", edit(func(s *cataloguepb.Snapshot) { s.Manifest.Payload[9] ^= 1 }), "signature does not match"},
+		{"signature of another domain", edit(func(s *cataloguepb.Snapshot) { s.Manifest.Signature[9] ^= 1 }), "signature does not match"},
+		{"no certificate", edit(func(s *cataloguepb.Snapshot) { s.Manifest.Chain = nil }), "0 certificates"},
+		{"endless chain", edit(func(s *cataloguepb.Snapshot) { s.Manifest.Chain = make([][]byte, 9) }), "9 certificates"},
+		{"certificate is noise", edit(func(s *cataloguepb.Snapshot) { s.Manifest.Chain[0] = []byte("x") }), "verify certificate"},
 		{"signed under a foreign root", by(signerOf(other, west, mesh.PathCatalog), w.draft(1, 1)), "unknown authority"},
 		{"signed by another member", by(signerOf(w.ca, "east", mesh.PathCatalog), w.draft(1, 1)), "signer is spiffe://east."},
 		{"signed by a leaf of another purpose", by(signerOf(w.ca, west, mesh.PathFederation), w.draft(1, 1)), "signer is"},
 		{"signed by a leaf that is not meant for it", by(tlsSigner(w.ca), w.draft(1, 1)), "does not permit this use"},
 		{"signed by a workload", by(signerOf(w.ca, west, "/ns/shop/sa/reviews"), w.draft(1, 1)), "signer is"},
-		{"manifest of another cluster", resigned(func(m *pb.Manifest) { m.Cluster = "north" }), `cluster "north"`},
-		{"manifest of another federation", resigned(func(m *pb.Manifest) { m.Federation = "a.b" }), `federation "a.b"`},
-		{"an earlier life of the cluster", resigned(func(m *pb.Manifest) { m.Version.Incarnation = 6 }), "incarnation 6"},
-		{"an incarnation the document does not know", resigned(func(m *pb.Manifest) { m.Version.Incarnation = 8 }), "incarnation 8"},
-		{"revision used up", resigned(func(m *pb.Manifest) { m.Version.Revision = math.MaxUint64 }), "revision jumps"},
-		{"sequence used up", resigned(func(m *pb.Manifest) { m.Version.Sequence = math.MaxUint64 }), "sequence jumps"},
-		{"entries not sorted", resigned(func(m *pb.Manifest) { m.Entries[0], m.Entries[1] = m.Entries[1], m.Entries[0] }), "does not match its hash"},
-		{"one service twice", resigned(func(m *pb.Manifest) { m.Entries[0] = m.Entries[1] }), "does not match its hash"},
-		{"service missing", edit(func(s *pb.Snapshot) { s.Services = s.Services[:1] }), "more services than the 1 received"},
-		{"service added", edit(func(s *pb.Snapshot) { s.Services = append(s.Services, s.Services[0]) }), "lists 2 services, but 3 were received"},
-		{"service exchanged", edit(func(s *pb.Snapshot) { s.Services[0] = s.Services[1] }), "does not match its hash"},
-		{"service too big", edit(func(s *pb.Snapshot) { s.Services[0] = make([]byte, MaxServiceBytes+1) }), "bytes"},
-		{"too many services", edit(func(s *pb.Snapshot) { s.Services = make([][]byte, MaxServices+1) }), "10001 services"},
+		{"manifest of another cluster", resigned(func(m *cataloguepb.Manifest) { m.Cluster = "north" }), `cluster "north"`},
+		{"manifest of another federation", resigned(func(m *cataloguepb.Manifest) { m.Federation = "a.b" }), `federation "a.b"`},
+		{"an earlier life of the cluster", resigned(func(m *cataloguepb.Manifest) { m.Version.Incarnation = 6 }), "incarnation 6"},
+		{"an incarnation the document does not know", resigned(func(m *cataloguepb.Manifest) { m.Version.Incarnation = 8 }), "incarnation 8"},
+		{"revision used up", resigned(func(m *cataloguepb.Manifest) { m.Version.Revision = math.MaxUint64 }), "revision jumps"},
+		{"sequence used up", resigned(func(m *cataloguepb.Manifest) { m.Version.Sequence = math.MaxUint64 }), "sequence jumps"},
+		{"entries not sorted", resigned(func(m *cataloguepb.Manifest) { m.Entries[0], m.Entries[1] = m.Entries[1], m.Entries[0] }), "does not match its hash"},
+		{"one service twice", resigned(func(m *cataloguepb.Manifest) { m.Entries[0] = m.Entries[1] }), "does not match its hash"},
+		{"service missing", edit(func(s *cataloguepb.Snapshot) { s.Services = s.Services[:1] }), "more services than the 1 received"},
+		{"service added", edit(func(s *cataloguepb.Snapshot) { s.Services = append(s.Services, s.Services[0]) }), "lists 2 services, but 3 were received"},
+		{"service exchanged", edit(func(s *cataloguepb.Snapshot) { s.Services[0] = s.Services[1] }), "does not match its hash"},
+		{"service too big", edit(func(s *cataloguepb.Snapshot) { s.Services[0] = make([]byte, MaxServiceBytes+1) }), "bytes"},
+		{"too many services", edit(func(s *cataloguepb.Snapshot) { s.Services = make([][]byte, MaxServices+1) }), "10001 services"},
 	}
 	for _, tt := range tests {
 		t.Run(tt.reason, func(t *testing.T) {

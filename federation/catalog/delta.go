@@ -6,13 +6,12 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
-	pb "isthmus.dev/isthmus/api/catalogue"
-	"isthmus.dev/isthmus/federation/internal/edition"
+	"isthmus.dev/isthmus/api/peer/cataloguepb"
 )
 
 // Diff gives what leads from one catalogue of a cluster to another. From may be nil: then it is all of it.
-func Diff(from, to *Holding) *pb.Delta {
-	d := &pb.Delta{Manifest: to.Manifest}
+func Diff(from, to *Holding) *cataloguepb.Delta {
+	d := &cataloguepb.Delta{Manifest: to.Manifest}
 	var had []*entry
 	if from != nil {
 		d.From, had = VersionToWire(from.Version()), from.entries
@@ -31,14 +30,14 @@ func Diff(from, to *Holding) *pb.Delta {
 
 // Apply takes a delta over the catalogue held. The manifest's hashes decide, not the version the delta starts from:
 // [ErrMismatch] means that a service it relies on is not held. Only what came is hashed and decoded.
-func Apply(d *pb.Delta, from Exporter, have *Holding) (*Holding, error) {
+func Apply(d *cataloguepb.Delta, from Exporter, have *Holding) (*Holding, error) {
 	if have == nil {
 		return nil, fmt.Errorf("apply delta of cluster %q: %w: no catalogue is stored", from.Member.Name, ErrMismatch)
 	}
 	if err := checkServices(d.GetChanged()); err != nil {
 		return nil, fmt.Errorf("apply delta of cluster %q: %w", from.Member.Name, err)
 	}
-	manifest, err := edition.Complete(d, have.Manifest)
+	manifest, err := CompleteManifest(d, have.Manifest)
 	if err != nil {
 		return nil, fmt.Errorf("apply delta of cluster %q: %w: %w", from.Member.Name, ErrMismatch, err)
 	}
@@ -72,11 +71,11 @@ func Marshal(h *Holding) ([]byte, error) {
 }
 
 // Unmarshal reads what [Marshal] wrote. The result is not verified yet.
-func Unmarshal(raw []byte) (*pb.Snapshot, error) {
+func Unmarshal(raw []byte) (*cataloguepb.Snapshot, error) {
 	if err := CheckSnapshot(raw); err != nil {
 		return nil, fmt.Errorf("decode catalogue: %w", err)
 	}
-	var s pb.Snapshot
+	var s cataloguepb.Snapshot
 	if err := proto.Unmarshal(raw, &s); err != nil {
 		return nil, fmt.Errorf("decode catalogue: %w", err)
 	}

@@ -6,25 +6,25 @@ import (
 	"reflect"
 	"slices"
 
-	"isthmus.dev/isthmus/internal/admission"
-	"isthmus.dev/isthmus/internal/pmap"
+	"isthmus.dev/isthmus/internal/immutable"
 	"isthmus.dev/isthmus/mesh"
 	"isthmus.dev/isthmus/rule"
+	"isthmus.dev/isthmus/rule/admission"
 )
 
 // View is all that an export is made from.
 type View struct {
 	// Trust says what this cluster may export; nil while it is in no federation.
 	Trust    *mesh.Trust
-	Services pmap.Map[mesh.ServiceName, mesh.Service]
-	Backends pmap.Map[mesh.ServiceName, mesh.Backends]
-	Rules    pmap.Map[mesh.Host, rule.Set]
+	Services immutable.Map[mesh.ServiceName, mesh.Service]
+	Backends immutable.Map[mesh.ServiceName, mesh.Backends]
+	Rules    immutable.Map[mesh.Host, rule.Set]
 	// Strict are the services whose mTLS mode denies edge proxies, which then use other exporters.
-	Strict pmap.Map[mesh.ServiceName, struct{}]
+	Strict immutable.Map[mesh.ServiceName, struct{}]
 	// Admissions summarize the services' AuthorizationPolicies.
-	Admissions pmap.Map[mesh.ServiceName, admission.Summary]
+	Admissions immutable.Map[mesh.ServiceName, admission.Summary]
 	// Known is what was announced before; see [Exports.Known].
-	Known pmap.Map[mesh.ServiceName, Known]
+	Known immutable.Map[mesh.ServiceName, Known]
 	// Reconnects is added to the generation of every slot, so a change makes all clients replace their connections.
 	Reconnects uint32
 	// Draining is [mesh.ExportedService].Draining.
@@ -183,22 +183,22 @@ func changes(old, new View, offers []*offer) map[mesh.ServiceName]bool {
 		}
 		return changed
 	}
-	for name := range pmap.Diff(old.Services, new.Services) {
+	for name := range immutable.Diff(old.Services, new.Services) {
 		changed[name] = true
 	}
-	for name := range pmap.Diff(old.Backends, new.Backends) {
+	for name := range immutable.Diff(old.Backends, new.Backends) {
 		changed[name] = true
 	}
-	for name := range pmap.Diff(old.Strict, new.Strict) {
+	for name := range immutable.Diff(old.Strict, new.Strict) {
 		changed[name] = true
 	}
-	for name := range pmap.Diff(old.Admissions, new.Admissions) {
+	for name := range immutable.Diff(old.Admissions, new.Admissions) {
 		changed[name] = true
 	}
-	for name := range pmap.Diff(old.Known, new.Known) {
+	for name := range immutable.Diff(old.Known, new.Known) {
 		changed[name] = true
 	}
-	for host := range pmap.Diff(old.Rules, new.Rules) {
+	for host := range immutable.Diff(old.Rules, new.Rules) {
 		if name, _, ok := mesh.ParseHost(host); ok {
 			changed[name] = true
 		}
@@ -323,7 +323,7 @@ func (e Exports) Services() []*mesh.ExportedService {
 
 // Known gives what [View].Known wants next time, out of what it was: of each service that has an export its last
 // identities, and whether it was ever served. Unexport forgets.
-func (e Exports) Known(before pmap.Map[mesh.ServiceName, Known]) pmap.Map[mesh.ServiceName, Known] {
+func (e Exports) Known(before immutable.Map[mesh.ServiceName, Known]) immutable.Map[mesh.ServiceName, Known] {
 	edit, exported := before.Edit(), make(map[mesh.ServiceName]bool, len(e.offers))
 	for _, o := range e.offers {
 		exported[o.name] = true

@@ -9,7 +9,7 @@ import (
 	"google.golang.org/protobuf/encoding/protowire"
 	"pgregory.net/rapid"
 
-	"isthmus.dev/isthmus/internal/pmap"
+	"isthmus.dev/isthmus/internal/immutable"
 	"isthmus.dev/isthmus/mesh"
 	"isthmus.dev/isthmus/rule"
 )
@@ -38,7 +38,7 @@ func trustOf(namespaces ...string) *mesh.Trust {
 }
 
 // put changes one key of a map.
-func put[K comparable, V any](m pmap.Map[K, V], k K, v *V) pmap.Map[K, V] {
+func put[K comparable, V any](m immutable.Map[K, V], k K, v *V) immutable.Map[K, V] {
 	return m.With(map[K]*V{k: v})
 }
 
@@ -76,19 +76,19 @@ func TestExport(t *testing.T) {
 	both := vs("shop", "both")
 	v := View{
 		Trust: trustOf("shop"),
-		Services: pmap.From(map[mesh.ServiceName]*mesh.Service{
+		Services: immutable.From(map[mesh.ServiceName]*mesh.Service{
 			reviews:                  local("shop", "reviews", &mesh.Export{To: []mesh.ClusterName{"north", "east", "east"}}),
 			named("shop", "empty"):   local("shop", "empty", &mesh.Export{}),
 			named("shop", "payroll"): local("shop", "payroll", nil),
 			named("bank", "ledger"):  local("bank", "ledger", &mesh.Export{}),
 			named("shop", "broken"):  {Name: named("shop", "broken"), Export: &mesh.Export{}},
 		}),
-		Backends: pmap.From(map[mesh.ServiceName]*mesh.Backends{
+		Backends: immutable.From(map[mesh.ServiceName]*mesh.Backends{
 			reviews: {Service: reviews, Accounts: []string{"shop/admin", "shop/reader"}, Slots: []mesh.SlotPods{
 				{Slot: mesh.Slot{Index: 1, Healthy: 1, Total: 1, Down: []uint32{80}}}, {Slot: mesh.Slot{Index: 0, Healthy: 1, Total: 1}},
 			}},
 		}),
-		Rules: pmap.From(map[mesh.Host]*rule.Set{
+		Rules: immutable.From(map[mesh.Host]*rule.Set{
 			reviews.ClusterSetHost(): {
 				Traffic: []rule.Written[rule.Traffic]{
 					{Under: reviews.LocalHost(), Rule: vs("bank", "foreign")}, {Under: reviews.LocalHost(), Rule: vs("shop", "a")},
@@ -97,7 +97,7 @@ func TestExport(t *testing.T) {
 				Policies: []rule.Written[rule.Policy]{{Under: reviews.ClusterSetHost(), Rule: &rule.Policy{Origin: from("shop", "d"), Source: []byte("d")}}},
 			},
 		}),
-		Known: pmap.From(map[mesh.ServiceName]*Known{named("shop", "empty"): {Identities: []string{"shop/last"}, Served: true}}),
+		Known: immutable.From(map[mesh.ServiceName]*Known{named("shop", "empty"): {Identities: []string{"shop/last"}, Served: true}}),
 	}
 	e := From(v)
 	ports := []mesh.Port{{Name: "http", Number: 80, Protocol: mesh.HTTP}}
@@ -357,7 +357,7 @@ func TestStepEqualsFrom(t *testing.T) {
 	})
 }
 
-func sorted(m pmap.Map[mesh.ServiceName, Known]) []string {
+func sorted(m immutable.Map[mesh.ServiceName, Known]) []string {
 	var out []string
 	for name, k := range m.All() {
 		out = append(out, fmt.Sprint(name, *k))

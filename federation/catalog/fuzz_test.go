@@ -11,27 +11,26 @@ import (
 	"google.golang.org/protobuf/encoding/protowire"
 	"google.golang.org/protobuf/proto"
 
-	pb "isthmus.dev/isthmus/api/catalogue"
-	"isthmus.dev/isthmus/federation/internal/edition"
+	"isthmus.dev/isthmus/api/peer/cataloguepb"
 )
 
 // FuzzBounds: a message that passes the bounds decodes into no more than they allow; one that has them is not refused.
 func FuzzBounds(f *testing.F) {
 	hash := make([]byte, sha256.Size)
-	large, signed := &pb.Snapshot{}, &pb.Manifest{}
+	large, signed := &cataloguepb.Snapshot{}, &cataloguepb.Manifest{}
 	for i := range MaxServices {
 		large.Services = append(large.Services, []byte{byte(i)})
-		signed.Entries = append(signed.Entries, &pb.Entry{Namespace: "shop", Name: fmt.Sprint(i), Hash: hash})
+		signed.Entries = append(signed.Entries, &cataloguepb.Entry{Namespace: "shop", Name: fmt.Sprint(i), Hash: hash})
 	}
 	payload, err := proto.Marshal(signed)
 	if err != nil {
 		f.Fatal(err)
 	}
-	large.Manifest = &pb.SignedManifest{Payload: payload, Chain: [][]byte{hash}}
+	large.Manifest = &cataloguepb.SignedManifest{Payload: payload, Chain: [][]byte{hash}}
 	for _, m := range []proto.Message{
-		&pb.SubscribeResponse{Kind: &pb.SubscribeResponse_Snapshot{Snapshot: large}},
-		&pb.SubscribeResponse{Kind: &pb.SubscribeResponse_Delta{Delta: &pb.Delta{Changed: large.Services[:9]}}},
-		&pb.SubscribeRequest{Kind: &pb.SubscribeRequest_Evidence{Evidence: large.Manifest}},
+		&cataloguepb.SubscribeResponse{Kind: &cataloguepb.SubscribeResponse_Snapshot{Snapshot: large}},
+		&cataloguepb.SubscribeResponse{Kind: &cataloguepb.SubscribeResponse_Delta{Delta: &cataloguepb.Delta{Changed: large.Services[:9]}}},
+		&cataloguepb.SubscribeRequest{Kind: &cataloguepb.SubscribeRequest_Evidence{Evidence: large.Manifest}},
 	} {
 		raw, err := proto.Marshal(m)
 		if err != nil {
@@ -47,13 +46,13 @@ func FuzzBounds(f *testing.F) {
 		if err == nil && seen > len(raw) {
 			t.Errorf("%d bytes were seen of %d", seen, len(raw))
 		}
-		var response pb.SubscribeResponse
+		var response cataloguepb.SubscribeResponse
 		if CheckResponse(raw) == nil && proto.Unmarshal(raw, &response) == nil {
 			if n := max(len(response.GetSnapshot().GetServices()), len(response.GetDelta().GetChanged())); n > maxFields*MaxServices {
 				t.Errorf("%d services passed", n)
 			}
 		}
-		var request pb.SubscribeRequest
+		var request cataloguepb.SubscribeRequest
 		if CheckRequest(raw) == nil && proto.Unmarshal(raw, &request) == nil && len(request.GetEvidence().GetChain()) > maxFields*maxChain {
 			t.Errorf("%d certificates passed", len(request.GetEvidence().GetChain()))
 		}
@@ -76,7 +75,7 @@ func FuzzSigned(f *testing.F) {
 	}
 	f.Fuzz(func(t *testing.T, payload, encoded []byte) {
 		// The first hash becomes right, so that the service is looked at however it was changed.
-		var m pb.Manifest
+		var m cataloguepb.Manifest
 		if proto.Unmarshal(payload, &m) == nil && len(m.Entries) > 0 && m.Entries[0] != nil {
 			hash := sha256.Sum256(encoded)
 			m.Entries[0].Hash = hash[:]
@@ -84,11 +83,11 @@ func FuzzSigned(f *testing.F) {
 				payload = again
 			}
 		}
-		signature, err := w.signer.Key.Sign(rand.Reader, edition.Digest(payload), crypto.SHA256)
+		signature, err := w.signer.Key.Sign(rand.Reader, EditionDigest(payload), crypto.SHA256)
 		if err != nil {
 			t.Fatal(err)
 		}
-		s := &pb.Snapshot{Manifest: &pb.SignedManifest{Payload: payload, Signature: signature, Chain: w.signer.Chain}, Services: [][]byte{encoded}}
+		s := &cataloguepb.Snapshot{Manifest: &cataloguepb.SignedManifest{Payload: payload, Signature: signature, Chain: w.signer.Chain}, Services: [][]byte{encoded}}
 		h, err := Verify(s, w.from, nil)
 		if err != nil {
 			return

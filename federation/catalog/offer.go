@@ -7,9 +7,9 @@ import (
 	"slices"
 	"strings"
 
-	"isthmus.dev/isthmus/internal/istiotrust"
 	"isthmus.dev/isthmus/mesh"
 	"isthmus.dev/isthmus/rule"
+	"isthmus.dev/isthmus/rule/istiotrust"
 )
 
 // reconnectStride is what one of View.Reconnects adds to a generation. That count restarts with the control plane. The

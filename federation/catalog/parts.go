@@ -4,18 +4,18 @@ import (
 	"fmt"
 	"slices"
 
-	pb "isthmus.dev/isthmus/api/catalogue"
+	"isthmus.dev/isthmus/api/peer/cataloguepb"
 	"isthmus.dev/isthmus/mesh"
 )
 
-func encodeParts(parts []mesh.SlotPart) (out []*pb.SlotPart) {
+func encodeParts(parts []mesh.SlotPart) (out []*cataloguepb.SlotPart) {
 	for _, p := range parts {
-		out = append(out, &pb.SlotPart{Index: p.Index, Down: p.Down})
+		out = append(out, &cataloguepb.SlotPart{Index: p.Index, Down: p.Down})
 	}
 	return out
 }
 
-func decodeParts(parts []*pb.SlotPart) (out []mesh.SlotPart) {
+func decodeParts(parts []*cataloguepb.SlotPart) (out []mesh.SlotPart) {
 	for _, p := range parts {
 		out = append(out, mesh.SlotPart{Index: p.GetIndex(), Down: p.GetDown()})
 	}

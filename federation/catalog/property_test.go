@@ -8,7 +8,7 @@ import (
 	"google.golang.org/protobuf/proto"
 	"pgregory.net/rapid"
 
-	pb "isthmus.dev/isthmus/api/catalogue"
+	"isthmus.dev/isthmus/api/peer/cataloguepb"
 	"isthmus.dev/isthmus/mesh"
 )
 
@@ -120,7 +120,7 @@ func FuzzApply(f *testing.F) {
 		if CheckResponse(raw) != nil {
 			return
 		}
-		var d pb.Delta
+		var d cataloguepb.Delta
 		if proto.Unmarshal(raw, &d) != nil {
 			return
 		}

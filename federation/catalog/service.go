@@ -9,7 +9,7 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
-	pb "isthmus.dev/isthmus/api/catalogue"
+	"isthmus.dev/isthmus/api/peer/cataloguepb"
 	"isthmus.dev/isthmus/mesh"
 	"isthmus.dev/isthmus/mesh/traffic"
 )
@@ -19,16 +19,16 @@ func encode(s *mesh.ExportedService) ([]byte, error) {
 	if err := validate(s); err != nil {
 		return nil, fmt.Errorf("encode service %s: %w", s.Name, err)
 	}
-	m := &pb.Service{
+	m := &cataloguepb.Service{
 		Namespace: s.Name.Namespace, Name: s.Name.Name, Identities: s.Identities,
 		VirtualServices: s.VirtualServices, DestinationRules: s.DestinationRules, Served: s.Served, Reduced: s.Reduced, Draining: s.Draining,
-		Traits: encodeTraits(s.Traits), Pods: encodePods(s.Pods), Clients: pb.Service_Clients(s.Clients), Admission: s.Admission,
+		Traits: encodeTraits(s.Traits), Pods: encodePods(s.Pods), Clients: cataloguepb.Service_Clients(s.Clients), Admission: s.Admission,
 	}
 	for _, p := range s.Ports {
-		m.Ports = append(m.Ports, &pb.Port{Name: p.Name, Number: p.Number, Protocol: string(p.Protocol), Detect: p.Detect, Tls: p.TLS})
+		m.Ports = append(m.Ports, &cataloguepb.Port{Name: p.Name, Number: p.Number, Protocol: string(p.Protocol), Detect: p.Detect, Tls: p.TLS})
 	}
 	for _, k := range s.Slots {
-		slot := &pb.Slot{Index: k.Index, Generation: k.Generation, Zone: k.Zone, Labels: k.Labels, Healthy: k.Healthy, Total: k.Total, Down: k.Down, Workload: k.Workload}
+		slot := &cataloguepb.Slot{Index: k.Index, Generation: k.Generation, Zone: k.Zone, Labels: k.Labels, Healthy: k.Healthy, Total: k.Total, Down: k.Down, Workload: k.Workload}
 		slot.Failed, slot.Starting, slot.Unready, slot.Parts = k.Failed, k.Starting, k.Unready, encodeParts(k.Parts)
 		if k.Edge {
 			m.EdgeSlots = append(m.EdgeSlots, slot)
@@ -55,7 +55,7 @@ func encode(s *mesh.ExportedService) ([]byte, error) {
 
 // decode is the inverse of encode. The bytes are bounded by the caller.
 func decode(b []byte) (*mesh.ExportedService, error) {
-	var m pb.Service
+	var m cataloguepb.Service
 	if err := proto.Unmarshal(b, &m); err != nil {
 		return nil, fmt.Errorf("decode service: %w", err)
 	}

@@ -8,8 +8,7 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
-	pb "isthmus.dev/isthmus/api/catalogue"
-	"isthmus.dev/isthmus/federation/internal/edition"
+	"isthmus.dev/isthmus/api/peer/cataloguepb"
 	"isthmus.dev/isthmus/mesh"
 )
 
@@ -37,13 +36,13 @@ func Resign(h *Holding, d Draft, by Signer) (*Holding, error) {
 }
 
 func sign(d Draft, entries []*entry, drained bool, by Signer) (*Holding, error) {
-	m := &pb.Manifest{
+	m := &cataloguepb.Manifest{
 		Cluster: string(d.Cluster), Federation: string(d.Federation), Version: VersionToWire(d.Version), IssuedUnix: d.IssuedUnix,
-		Entries: make([]*pb.Entry, len(entries)), Drained: drained, StandIns: true, // until: 10, StandIns for importers of 0.8.0
+		Entries: make([]*cataloguepb.Entry, len(entries)), Drained: drained, StandIns: true, // until: 10, StandIns for importers of 0.8.0
 	}
 	services := make([][]byte, len(entries))
 	for i, e := range entries {
-		m.Entries[i] = &pb.Entry{Namespace: e.name.Namespace, Name: e.name.Name, Hash: e.hash[:]}
+		m.Entries[i] = &cataloguepb.Entry{Namespace: e.name.Namespace, Name: e.name.Name, Hash: e.hash[:]}
 		services[i] = e.encoded
 	}
 	if err := checkServices(services); err != nil {
@@ -53,12 +52,12 @@ func sign(d Draft, entries []*entry, drained bool, by Signer) (*Holding, error) 
 	if err != nil {
 		return nil, fmt.Errorf("sign catalogue: %w", err)
 	}
-	signature, err := by.Key.Sign(rand.Reader, edition.Digest(payload), crypto.SHA256)
+	signature, err := by.Key.Sign(rand.Reader, EditionDigest(payload), crypto.SHA256)
 	if err != nil {
 		return nil, fmt.Errorf("sign catalogue: %w", err)
 	}
 	h := &Holding{
-		Manifest:   &pb.SignedManifest{Payload: payload, Signature: signature, Chain: by.Chain},
+		Manifest:   &cataloguepb.SignedManifest{Payload: payload, Signature: signature, Chain: by.Chain},
 		IssuedUnix: d.IssuedUnix, Work: Work{Signed: 1}, version: d.Version, entries: entries, digest: sha256.Sum256(payload),
 		drained: drained,
 	}

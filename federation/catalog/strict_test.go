@@ -3,16 +3,16 @@ package catalog
 import (
 	"testing"
 
-	"isthmus.dev/isthmus/internal/pmap"
+	"isthmus.dev/isthmus/internal/immutable"
 	"isthmus.dev/isthmus/mesh"
 )
 
 func TestStrictExportIsOfferedOnlyToSidecars(t *testing.T) {
 	name := named("shop", "web")
 	services := map[mesh.ServiceName]*mesh.Service{name: local("shop", "web", &mesh.Export{})}
-	permissive := View{Trust: trustOf("shop"), Services: pmap.From(services)}
+	permissive := View{Trust: trustOf("shop"), Services: immutable.From(services)}
 	strict := permissive
-	strict.Strict = pmap.From(map[mesh.ServiceName]*struct{}{name: {}})
+	strict.Strict = immutable.From(map[mesh.ServiceName]*struct{}{name: {}})
 	if !changes(permissive, strict, nil)[name] || !changes(strict, permissive, nil)[name] {
 		t.Error("a change of the mTLS mode does not renew the offer")
 	}

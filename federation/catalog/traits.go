@@ -6,7 +6,7 @@ import (
 	"net/netip"
 	"slices"
 
-	pb "isthmus.dev/isthmus/api/catalogue"
+	"isthmus.dev/isthmus/api/peer/cataloguepb"
 	"isthmus.dev/isthmus/mesh"
 )
 
@@ -17,21 +17,21 @@ const (
 	maxDistribution = 63
 )
 
-func encodeTraits(t *mesh.Traits) *pb.Traits {
+func encodeTraits(t *mesh.Traits) *cataloguepb.Traits {
 	if t == nil {
 		return nil
 	}
-	m := &pb.Traits{
+	m := &cataloguepb.Traits{
 		Headless: t.Headless, AffinitySeconds: t.AffinitySeconds, NodeLocal: t.NodeLocal, Distribution: t.Distribution,
 		CreatedUnix: t.Created, Labels: t.Labels, Annotations: t.Annotations,
 	}
 	for _, p := range t.Ports {
-		m.Ports = append(m.Ports, &pb.DeclaredPort{Name: p.Name, Number: p.Number, Transport: p.Transport, AppProtocol: p.AppProtocol})
+		m.Ports = append(m.Ports, &cataloguepb.DeclaredPort{Name: p.Name, Number: p.Number, Transport: p.Transport, AppProtocol: p.AppProtocol})
 	}
 	return m
 }
 
-func decodeTraits(m *pb.Traits) *mesh.Traits {
+func decodeTraits(m *cataloguepb.Traits) *mesh.Traits {
 	if m == nil {
 		return nil
 	}
@@ -49,9 +49,9 @@ func decodeTraits(m *pb.Traits) *mesh.Traits {
 // still reach the pod, by virtual IP and SNI.
 var dummyAddress = netip.MustParseAddr("192.0.0.8")
 
-func encodePods(pods []mesh.PodRecord) (out []*pb.Pod) {
+func encodePods(pods []mesh.PodRecord) (out []*cataloguepb.Pod) {
 	for _, p := range pods {
-		m := &pb.Pod{Hostname: p.Hostname, Address: p.Address.AsSlice(), Ports: p.Ports, Ready: p.Ready, Unready: p.Unready, Edge: p.Edge}
+		m := &cataloguepb.Pod{Hostname: p.Hostname, Address: p.Address.AsSlice(), Ports: p.Ports, Ready: p.Ready, Unready: p.Unready, Edge: p.Edge}
 		if p.Address.Is6() {
 			m.Address, m.Ipv6Address = dummyAddress.AsSlice(), m.Address
 		}
@@ -60,7 +60,7 @@ func encodePods(pods []mesh.PodRecord) (out []*pb.Pod) {
 	return out
 }
 
-func decodePods(pods []*pb.Pod) (out []mesh.PodRecord) {
+func decodePods(pods []*cataloguepb.Pod) (out []mesh.PodRecord) {
 	for _, p := range pods {
 		raw := p.GetAddress()
 		if len(p.GetIpv6Address()) > 0 {

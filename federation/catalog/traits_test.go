@@ -10,7 +10,7 @@ import (
 	"github.com/google/go-cmp/cmp/cmpopts"
 	"google.golang.org/protobuf/proto"
 
-	pb "isthmus.dev/isthmus/api/catalogue"
+	"isthmus.dev/isthmus/api/peer/cataloguepb"
 	"isthmus.dev/isthmus/mesh"
 )
 
@@ -36,7 +36,7 @@ func TestTraitsSurviveEncodingAndEdgeSlotsStayApart(t *testing.T) {
 	if diff := cmp.Diff(want, got, cmpopts.EquateComparable(netip.Addr{})); err != nil || diff != "" {
 		t.Errorf("decoding failed (%v) or differs (-encoded +decoded):\n%s", err, diff)
 	}
-	var wire pb.Service
+	var wire cataloguepb.Service
 	if err := proto.Unmarshal(encoded, &wire); err != nil || len(wire.Slots) != 1 || wire.Slots[0].Index != 3 || len(wire.Identities) != 1 {
 		t.Errorf("an earlier release reads the slots %v and the identities %q (%v), want only those of sidecars", wire.Slots, wire.Identities, err)
 	}

@@ -11,9 +11,8 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
-	pb "isthmus.dev/isthmus/api/catalogue"
-	"isthmus.dev/isthmus/federation/internal/edition"
-	"isthmus.dev/isthmus/internal/pmap"
+	"isthmus.dev/isthmus/api/peer/cataloguepb"
+	"isthmus.dev/isthmus/internal/immutable"
 	"isthmus.dev/isthmus/mesh"
 	"isthmus.dev/isthmus/rule"
 	"isthmus.dev/isthmus/trust/anchor"
@@ -50,7 +49,7 @@ type Exporter struct {
 //
 // One service that is damaged, or of a namespace the exporter is not granted, is left out with a finding. So are, or are
 // reduced, those beyond what the exporter's services may multiply to. Everything else refuses the whole.
-func Verify(s *pb.Snapshot, from Exporter, have *Holding) (*Holding, error) {
+func Verify(s *cataloguepb.Snapshot, from Exporter, have *Holding) (*Holding, error) {
 	services := s.GetServices()
 	err := checkServices(services)
 	var h *Holding
@@ -91,7 +90,7 @@ type fetch func(i int, want entry, work *Work) ([]byte, error)
 
 // verify makes a holding of a manifest. Services that are held with the same hash are taken from there, the others from
 // fetch.
-func verify(signed *pb.SignedManifest, from Exporter, have *Holding, fetch fetch) (*Holding, error) {
+func verify(signed *cataloguepb.SignedManifest, from Exporter, have *Holding, fetch fetch) (*Holding, error) {
 	m, key, err := verifyManifest(signed, from)
 	if err != nil {
 		return nil, err
@@ -266,7 +265,7 @@ func leftOut(name mesh.ServiceName, member *mesh.Member, code, why, fix string) 
 }
 
 // verifyManifest checks who signed, then decodes. It gives the signer's key too.
-func verifyManifest(signed *pb.SignedManifest, from Exporter) (*pb.Manifest, *ecdsa.PublicKey, error) {
+func verifyManifest(signed *cataloguepb.SignedManifest, from Exporter) (*cataloguepb.Manifest, *ecdsa.PublicKey, error) {
 	if err := checkSigned(signed); err != nil {
 		return nil, nil, err
 	}
@@ -274,10 +273,10 @@ func verifyManifest(signed *pb.SignedManifest, from Exporter) (*pb.Manifest, *ec
 	if err != nil {
 		return nil, nil, err
 	}
-	if !ecdsa.VerifyASN1(key, edition.Digest(signed.Payload), signed.Signature) {
+	if !ecdsa.VerifyASN1(key, EditionDigest(signed.Payload), signed.Signature) {
 		return nil, nil, errors.New("signature does not match")
 	}
-	var m pb.Manifest
+	var m cataloguepb.Manifest
 	if err := proto.Unmarshal(signed.Payload, &m); err != nil {
 		return nil, nil, fmt.Errorf("decode manifest: %w", err)
 	}
@@ -309,7 +308,7 @@ func (from Exporter) Signer(chain [][]byte) (*ecdsa.PublicKey, error) {
 
 // VerifyEvidence checks a manifest alone and gives its version. An exporter that lost its own record learns so, from
 // what it signed itself, what the others already hold.
-func VerifyEvidence(signed *pb.SignedManifest, from Exporter) (mesh.CatalogueVersion, error) {
+func VerifyEvidence(signed *cataloguepb.SignedManifest, from Exporter) (mesh.CatalogueVersion, error) {
 	m, _, err := verifyManifest(signed, from)
 	if err != nil {
 		return mesh.CatalogueVersion{}, fmt.Errorf("verify manifest of cluster %q: %w", from.Member.Name, err)
@@ -347,12 +346,12 @@ func checkVersion(got mesh.CatalogueVersion, payload []byte, member *mesh.Member
 // Recorded reads this cluster's own record without checking its signature, which may have expired meanwhile: the version,
 // for numbering on, and what an exporter has to remember of its services ([View].Known). Who could change the file could
 // as well take the keys beside it.
-func Recorded(s *pb.Snapshot) (mesh.CatalogueVersion, pmap.Map[mesh.ServiceName, Known], error) {
-	payload, known := s.GetManifest().GetPayload(), pmap.Map[mesh.ServiceName, Known]{}.Edit()
+func Recorded(s *cataloguepb.Snapshot) (mesh.CatalogueVersion, immutable.Map[mesh.ServiceName, Known], error) {
+	payload, known := s.GetManifest().GetPayload(), immutable.Map[mesh.ServiceName, Known]{}.Edit()
 	if err := scan(payload, limits{fieldManifestEntries: MaxServices}, nil); err != nil {
 		return mesh.CatalogueVersion{}, known.Map(), fmt.Errorf("read own catalogue: %w", err)
 	}
-	var m pb.Manifest
+	var m cataloguepb.Manifest
 	if err := proto.Unmarshal(payload, &m); err != nil {
 		return mesh.CatalogueVersion{}, known.Map(), fmt.Errorf("read own catalogue: %w", err)
 	}

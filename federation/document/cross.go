@@ -6,9 +6,9 @@ import (
 	"slices"
 	"time"
 
-	pb "isthmus.dev/isthmus/api/document"
-	"isthmus.dev/isthmus/internal/crosscert"
+	"isthmus.dev/isthmus/api/peer/documentpb"
 	"isthmus.dev/isthmus/mesh"
+	"isthmus.dev/isthmus/trust/crosscert"
 )
 
 // maxCrossSource limits the name of an automatic issuer, in bytes.
@@ -16,7 +16,7 @@ const maxCrossSource = 256
 
 // decodeCross ignores a chain that it cannot use. The mesh does not depend on it, and members of releases that do not
 // know the field accept the document too.
-func (r *Root) decodeCross(w *pb.Root) {
+func (r *Root) decodeCross(w *documentpb.Root) {
 	if n := len(w.GetCrossChain()); n == 0 || n > crosscert.MaxChain || len(w.GetCrossSource()) > maxCrossSource {
 		return
 	}

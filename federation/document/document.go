@@ -20,11 +20,11 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
-	pb "isthmus.dev/isthmus/api/document"
-	"isthmus.dev/isthmus/internal/crosscert"
+	"isthmus.dev/isthmus/api/peer/documentpb"
 	"isthmus.dev/isthmus/internal/hint"
-	"isthmus.dev/isthmus/internal/tunnels"
 	"isthmus.dev/isthmus/mesh"
+	"isthmus.dev/isthmus/mesh/tunnels"
+	"isthmus.dev/isthmus/trust/crosscert"
 	"isthmus.dev/isthmus/trust/rotation"
 )
 
@@ -69,7 +69,7 @@ func (v Version) Compare(w Version) int {
 func (v Version) String() string { return fmt.Sprintf("%d.%d", v.Term, v.Seq) }
 
 // RootState says what a root may do; the values are those of the wire.
-type RootState = pb.Root_State
+type RootState = documentpb.Root_State
 
 // Root is a root of trust.
 type Root struct {
@@ -142,7 +142,7 @@ func (d *Document) Order() rotation.Order {
 
 // states are what the wire calls them.
 var states = map[RootState]rotation.State{
-	pb.Root_ACTIVE: rotation.Signs, pb.Root_PUBLISHED: rotation.Trusted, pb.Root_TAINTED: rotation.Tainted,
+	documentpb.Root_ACTIVE: rotation.Signs, documentpb.Root_PUBLISHED: rotation.Trusted, documentpb.Root_TAINTED: rotation.Tainted,
 }
 
 // Member gives the member of that name.
@@ -223,20 +223,20 @@ func (d *Document) Trust(self mesh.ClusterName, anchorPEM []byte) *mesh.Trust {
 
 // encode makes the bytes that are signed.
 func (d *Document) encode() ([]byte, error) {
-	out := &pb.Document{
+	out := &documentpb.Document{
 		Federation: string(d.Federation), Term: d.Version.Term, Seq: d.Version.Seq, PrevHash: d.PrevHash,
 		IssuedUnix: d.Issued.Unix(), MinVersion: d.MinVersion, Epoch: d.Epoch, Rotation: encodeRotation(d.Rotation), ClosedEpoch: d.Closed,
 		CertificationRequired: d.CrossRequired, TermBeganUnixNano: d.termBegan,
 	}
 	for _, r := range d.Roots {
-		w := &pb.Root{Certificate: r.Certificate.Raw, State: r.State, CrossChain: crosscert.DER(r.Cross()), CrossSource: r.CrossSource}
+		w := &documentpb.Root{Certificate: r.Certificate.Raw, State: r.State, CrossChain: crosscert.DER(r.Cross()), CrossSource: r.CrossSource}
 		if r.Bridge != nil {
 			w.Bridge = r.Bridge.Raw
 		}
 		out.Roots = append(out.Roots, w)
 	}
 	for _, m := range d.Members {
-		w := &pb.Member{
+		w := &documentpb.Member{
 			Name: string(m.Name), Region: m.Region, Incarnation: m.Incarnation, IntermediateKey: m.IntermediateKey[:],
 			Namespaces: m.Namespaces, Authority: m.Authority, Delegates: m.Delegates, AdmittedUnix: m.Admitted,
 		}
@@ -244,13 +244,13 @@ func (d *Document) encode() ([]byte, error) {
 			w.NextIntermediateKey = m.NextKey[:]
 		}
 		for _, g := range m.Gateways {
-			w.Gateways = append(w.Gateways, &pb.Gateway{Address: g.String()})
+			w.Gateways = append(w.Gateways, &documentpb.Gateway{Address: g.String()})
 		}
 		w.Via = encodeVia(m.Via)
 		out.Members = append(out.Members, w)
 	}
 	for _, b := range d.Burnt {
-		w := &pb.BurntName{Name: string(b.Name), UntilUnix: b.Until.Unix(), Evicted: b.Evicted}
+		w := &documentpb.BurntName{Name: string(b.Name), UntilUnix: b.Until.Unix(), Evicted: b.Evicted}
 		for _, r := range b.Roots {
 			w.Roots = append(w.Roots, r[:])
 		}
@@ -274,7 +274,7 @@ func decode(payload []byte) (*Document, error) {
 	if len(payload) > MaxBytes {
 		return nil, fmt.Errorf("federation document has %d bytes (limit %d)", len(payload), MaxBytes)
 	}
-	var in pb.Document
+	var in documentpb.Document
 	if err := proto.Unmarshal(payload, &in); err != nil {
 		return nil, fmt.Errorf("cannot decode the federation document: %w", err)
 	}
@@ -338,7 +338,7 @@ func checkCounts(roots, members, burnt int) error {
 	return nil
 }
 
-func decodeRoot(r *pb.Root) (Root, error) {
+func decodeRoot(r *documentpb.Root) (Root, error) {
 	cert, err := x509.ParseCertificate(r.GetCertificate())
 	if err != nil {
 		return Root{}, fmt.Errorf("root: %w", err)
@@ -363,7 +363,7 @@ func NewRoot(cert *x509.Certificate, state RootState) (Root, error) {
 	return Root{Certificate: cert, ID: sha256.Sum256(cert.RawSubjectPublicKeyInfo), State: state}, nil
 }
 
-func decodeMember(m *pb.Member) (Member, error) {
+func decodeMember(m *documentpb.Member) (Member, error) {
 	out := Member{Member: mesh.Member{
 		Name: mesh.ClusterName(m.GetName()), Region: m.GetRegion(), Incarnation: m.GetIncarnation(),
 		Namespaces: m.GetNamespaces(), Authority: m.GetAuthority(), Admitted: m.GetAdmittedUnix(),

@@ -13,7 +13,7 @@ import (
 	"google.golang.org/protobuf/proto"
 	"pgregory.net/rapid"
 
-	pb "isthmus.dev/isthmus/api/document"
+	"isthmus.dev/isthmus/api/peer/documentpb"
 	"isthmus.dev/isthmus/federation/document"
 	"isthmus.dev/isthmus/internal/hint"
 	"isthmus.dev/isthmus/mesh"
@@ -28,7 +28,7 @@ func newKey(t testing.TB) document.Key {
 	must(t, err)
 	issuer, err := ca.NewRoot("fed.test", signer, now)
 	must(t, err)
-	root, err := document.NewRoot(issuer.Certificate, pb.Root_ACTIVE)
+	root, err := document.NewRoot(issuer.Certificate, documentpb.Root_ACTIVE)
 	must(t, err)
 	return document.Key{Root: root, Signer: signer}
 }
@@ -110,10 +110,12 @@ func TestNext(t *testing.T) {
 	rotated, err := begin(first, key, bridged(t, key, other))
 	must(t, err)
 	// resign replaces content and signs it with k, as whoever holds k could.
-	resign := func(k document.Key, change func(*pb.Document)) *pb.Signed { return resigned(t, second, k, change) }
+	resign := func(k document.Key, change func(*documentpb.Document)) *documentpb.Signed {
+		return resigned(t, second, k, change)
+	}
 	tests := []struct {
 		why  string
-		wire *pb.Signed
+		wire *documentpb.Signed
 		want string // empty: accepted
 	}{
 		{"the true one", second.Wire(), ""},
@@ -122,52 +124,56 @@ func TestNext(t *testing.T) {
 		{"itself", first.Wire(), "not newer"},
 		{"signed by a root nobody trusts", resign(other, nil), "not signed by a signing root CA"},
 		{"a changed byte", flipped(second), ""},
-		{"a new root that has not signed", &pb.Signed{Payload: rotated.Wire().Payload, Signatures: rotated.Wire().Signatures[:1]}, "not signed by the new root CA"},
-		{"only the new root has signed", &pb.Signed{Payload: rotated.Wire().Payload, Signatures: rotated.Wire().Signatures[1:]}, "not signed by a signing root CA"},
-		{"another federation", resign(key, func(d *pb.Document) { d.Federation = "fed2.test" }), "federation"},
-		{"another previous hash", resign(key, func(d *pb.Document) { d.PrevHash = make([]byte, 32) }), "previous"},
-		{"must have a previous hash", resign(key, func(d *pb.Document) { d.PrevHash = nil }), "previous"},
-		{"an older term", resign(key, func(d *pb.Document) { d.Term = 0 }), "start at 1"},
-		{"a jump to the last seq", resign(key, func(d *pb.Document) { d.Seq = 1<<64 - 1 }), "missing"},
-		{"a newer wire version", resign(key, func(d *pb.Document) { d.MinVersion = 99 }), "wire version"},
-		{"no members", resign(key, func(d *pb.Document) { d.Members = nil }), "authority"},
-		{"two authorities", resign(key, func(d *pb.Document) { d.Members[1].Authority = true }), "authority"},
-		{"a name twice", resign(key, func(d *pb.Document) { d.Members[1].Name = "east"; d.Members[1].Authority = false }), "twice"},
-		{"a name both used and burnt", resign(key, func(d *pb.Document) { d.Burnt = []*pb.BurntName{{Name: "west"}} }), "in use and reserved"},
-		{"an upper-case name", resign(key, func(d *pb.Document) { d.Members[1].Name = "West" }), "DNS-1123"},
-		{"a reserved name", resign(key, func(d *pb.Document) { d.Members[1].Name = "join" }), "reserved"},
-		{"a gateway without port", resign(key, func(d *pb.Document) { d.Members[1].Gateways = []*pb.Gateway{{Address: "192.0.2.1"}} }), "gateway"},
-		{"a gateway by a short name", resign(key, func(d *pb.Document) { d.Members[1].Gateways = []*pb.Gateway{{Address: "gw:15443"}} }), "gateway"},
-		{"a gateway that is mistyped", resign(key, func(d *pb.Document) { d.Members[1].Gateways = []*pb.Gateway{{Address: "192.0.2.300:15443"}} }), "gateway"},
-		{"a gateway nowhere", resign(key, func(d *pb.Document) { d.Members[1].Gateways = []*pb.Gateway{{Address: "0.0.0.0:15443"}} }), "gateway"},
-		{"an empty gateway", resign(key, func(d *pb.Document) { d.Members[1].Gateways = []*pb.Gateway{nil} }), "gateway"},
-		{"a namespace that is none", resign(key, func(d *pb.Document) { d.Members[1].Namespaces = []string{"a/b"} }), "namespace"},
-		{"a region with markup", resign(key, func(d *pb.Document) { d.Members[1].Region = "<script>" }), "region"},
-		{"a short key hash", resign(key, func(d *pb.Document) { d.Members[1].IntermediateKey = []byte{1} }), "SHA-256"},
-		{"a short next key", resign(key, func(d *pb.Document) { d.Members[1].NextIntermediateKey = []byte{1} }), "SHA-256"},
-		{"a next key without a rotation", resign(key, func(d *pb.Document) { d.Members[1].NextIntermediateKey = bytes.Repeat([]byte{1}, 32) }), "forced rotation"},
-		{"incarnation 0", resign(key, func(d *pb.Document) { d.Members[1].Incarnation = 0 }), "incarnation"},
-		{"a root without state", resign(key, func(d *pb.Document) { d.Roots[0].State = 0 }), "state"},
-		{"a root twice", resign(key, func(d *pb.Document) {
-			d.Roots = append(d.Roots, &pb.Root{Certificate: d.Roots[0].Certificate, State: pb.Root_PUBLISHED})
+		{"a new root that has not signed", &documentpb.Signed{Payload: rotated.Wire().Payload, Signatures: rotated.Wire().Signatures[:1]}, "not signed by the new root CA"},
+		{"only the new root has signed", &documentpb.Signed{Payload: rotated.Wire().Payload, Signatures: rotated.Wire().Signatures[1:]}, "not signed by a signing root CA"},
+		{"another federation", resign(key, func(d *documentpb.Document) { d.Federation = "fed2.test" }), "federation"},
+		{"another previous hash", resign(key, func(d *documentpb.Document) { d.PrevHash = make([]byte, 32) }), "previous"},
+		{"must have a previous hash", resign(key, func(d *documentpb.Document) { d.PrevHash = nil }), "previous"},
+		{"an older term", resign(key, func(d *documentpb.Document) { d.Term = 0 }), "start at 1"},
+		{"a jump to the last seq", resign(key, func(d *documentpb.Document) { d.Seq = 1<<64 - 1 }), "missing"},
+		{"a newer wire version", resign(key, func(d *documentpb.Document) { d.MinVersion = 99 }), "wire version"},
+		{"no members", resign(key, func(d *documentpb.Document) { d.Members = nil }), "authority"},
+		{"two authorities", resign(key, func(d *documentpb.Document) { d.Members[1].Authority = true }), "authority"},
+		{"a name twice", resign(key, func(d *documentpb.Document) { d.Members[1].Name = "east"; d.Members[1].Authority = false }), "twice"},
+		{"a name both used and burnt", resign(key, func(d *documentpb.Document) { d.Burnt = []*documentpb.BurntName{{Name: "west"}} }), "in use and reserved"},
+		{"an upper-case name", resign(key, func(d *documentpb.Document) { d.Members[1].Name = "West" }), "DNS-1123"},
+		{"a reserved name", resign(key, func(d *documentpb.Document) { d.Members[1].Name = "join" }), "reserved"},
+		{"a gateway without port", resign(key, func(d *documentpb.Document) { d.Members[1].Gateways = []*documentpb.Gateway{{Address: "192.0.2.1"}} }), "gateway"},
+		{"a gateway by a short name", resign(key, func(d *documentpb.Document) { d.Members[1].Gateways = []*documentpb.Gateway{{Address: "gw:15443"}} }), "gateway"},
+		{"a gateway that is mistyped", resign(key, func(d *documentpb.Document) {
+			d.Members[1].Gateways = []*documentpb.Gateway{{Address: "192.0.2.300:15443"}}
+		}), "gateway"},
+		{"a gateway nowhere", resign(key, func(d *documentpb.Document) {
+			d.Members[1].Gateways = []*documentpb.Gateway{{Address: "0.0.0.0:15443"}}
+		}), "gateway"},
+		{"an empty gateway", resign(key, func(d *documentpb.Document) { d.Members[1].Gateways = []*documentpb.Gateway{nil} }), "gateway"},
+		{"a namespace that is none", resign(key, func(d *documentpb.Document) { d.Members[1].Namespaces = []string{"a/b"} }), "namespace"},
+		{"a region with markup", resign(key, func(d *documentpb.Document) { d.Members[1].Region = "<script>" }), "region"},
+		{"a short key hash", resign(key, func(d *documentpb.Document) { d.Members[1].IntermediateKey = []byte{1} }), "SHA-256"},
+		{"a short next key", resign(key, func(d *documentpb.Document) { d.Members[1].NextIntermediateKey = []byte{1} }), "SHA-256"},
+		{"a next key without a rotation", resign(key, func(d *documentpb.Document) { d.Members[1].NextIntermediateKey = bytes.Repeat([]byte{1}, 32) }), "forced rotation"},
+		{"incarnation 0", resign(key, func(d *documentpb.Document) { d.Members[1].Incarnation = 0 }), "incarnation"},
+		{"a root without state", resign(key, func(d *documentpb.Document) { d.Roots[0].State = 0 }), "state"},
+		{"a root twice", resign(key, func(d *documentpb.Document) {
+			d.Roots = append(d.Roots, &documentpb.Root{Certificate: d.Roots[0].Certificate, State: documentpb.Root_PUBLISHED})
 		}), "twice"},
-		{"another root in the place of the old one", resign(key, func(d *pb.Document) { d.Roots[0].Certificate = other.Root.Certificate.Raw }), "not signed by the new root CA"},
-		{"two roots without a rotation", resign(key, func(d *pb.Document) {
-			d.Roots = append(d.Roots, &pb.Root{Certificate: other.Root.Certificate.Raw, State: pb.Root_PUBLISHED})
+		{"another root in the place of the old one", resign(key, func(d *documentpb.Document) { d.Roots[0].Certificate = other.Root.Certificate.Raw }), "not signed by the new root CA"},
+		{"two roots without a rotation", resign(key, func(d *documentpb.Document) {
+			d.Roots = append(d.Roots, &documentpb.Root{Certificate: other.Root.Certificate.Raw, State: documentpb.Root_PUBLISHED})
 		}), "outside a rotation"},
-		{"an epoch from nowhere", resign(key, func(d *pb.Document) { d.Epoch = 7 }), "epoch 7"},
-		{"not signed by a signing root CA", resign(key, func(d *pb.Document) { d.Roots = nil }), "sign"},
-		{"junk as a root", resign(key, func(d *pb.Document) { d.Roots[0].Certificate = []byte("x") }), "root"},
-		{"1,001 members", resign(key, func(d *pb.Document) {
+		{"an epoch from nowhere", resign(key, func(d *documentpb.Document) { d.Epoch = 7 }), "epoch 7"},
+		{"not signed by a signing root CA", resign(key, func(d *documentpb.Document) { d.Roots = nil }), "sign"},
+		{"junk as a root", resign(key, func(d *documentpb.Document) { d.Roots[0].Certificate = []byte("x") }), "root"},
+		{"1,001 members", resign(key, func(d *documentpb.Document) {
 			for i := range 1000 {
 				d.Members = append(d.Members, proto.CloneOf(d.Members[1]))
 				d.Members[i+2].Name = fmt.Sprintf("c%d", i)
 			}
 		}), "1002 members"},
-		{"more than 1 MiB", resign(key, func(d *pb.Document) { d.Members[1].Region = strings.Repeat("x", 1<<20) }), "bytes"},
-		{"nothing", &pb.Signed{}, "federation name"},
-		{"a signature of 1 MB", &pb.Signed{Payload: second.Wire().Payload, Signatures: []*pb.Signature{{RootId: key.Root.ID[:], Signature: make([]byte, 1<<20)}}}, "bytes"},
-		{"a thousand signatures", &pb.Signed{Payload: second.Wire().Payload, Signatures: make([]*pb.Signature, 1000)}, "signatures"},
+		{"more than 1 MiB", resign(key, func(d *documentpb.Document) { d.Members[1].Region = strings.Repeat("x", 1<<20) }), "bytes"},
+		{"nothing", &documentpb.Signed{}, "federation name"},
+		{"a signature of 1 MB", &documentpb.Signed{Payload: second.Wire().Payload, Signatures: []*documentpb.Signature{{RootId: key.Root.ID[:], Signature: make([]byte, 1<<20)}}}, "bytes"},
+		{"a thousand signatures", &documentpb.Signed{Payload: second.Wire().Payload, Signatures: make([]*documentpb.Signature, 1000)}, "signatures"},
 	}
 	for _, test := range tests {
 		t.Run(test.why, func(t *testing.T) {
@@ -202,7 +208,7 @@ func TestConflict(t *testing.T) {
 	if err := document.Conflict(west, first, north.Wire()); !errors.As(err, &alarm) || hint.Of(err) == "" {
 		t.Errorf("two signed truths: %v, want an alarm with a hint", err)
 	}
-	forged := resigned(t, west, other, func(d *pb.Document) { d.IssuedUnix++ })
+	forged := resigned(t, west, other, func(d *documentpb.Document) { d.IssuedUnix++ })
 	if err := document.Conflict(west, first, forged); err == nil || errors.As(err, new(*document.Alarm)) {
 		t.Errorf("a forgery: %v, want an error that is no alarm: else anybody could raise one", err)
 	}
@@ -220,25 +226,25 @@ func TestChain(t *testing.T) {
 	must(t, err)
 	forged2, err := document.Admit(forged, mallory, member("west"), now)
 	must(t, err)
-	withRoot := resigned(t, forged2, mallory, func(d *pb.Document) {
-		d.Roots = append(d.Roots, &pb.Root{Certificate: key.Root.Certificate.Raw, State: pb.Root_PUBLISHED})
+	withRoot := resigned(t, forged2, mallory, func(d *documentpb.Document) {
+		d.Roots = append(d.Roots, &documentpb.Root{Certificate: key.Root.Certificate.Raw, State: documentpb.Root_PUBLISHED})
 	})
 	pins := [][]byte{key.Root.ID[:]}
 	tests := []struct {
 		why   string
-		chain []*pb.Signed
+		chain []*documentpb.Signed
 		floor document.Version
 		ok    bool
 	}{
-		{"whole", []*pb.Signed{first.Wire(), second.Wire(), third.Wire()}, document.Version{Term: 1, Seq: 1}, true},
-		{"from the middle", []*pb.Signed{second.Wire(), third.Wire()}, document.Version{Term: 1, Seq: 2}, true},
-		{"the last alone", []*pb.Signed{third.Wire()}, document.Version{Term: 1, Seq: 2}, true},
-		{"older than the token", []*pb.Signed{first.Wire()}, document.Version{Term: 1, Seq: 2}, false},
-		{"with a hole", []*pb.Signed{first.Wire(), third.Wire()}, document.Version{Term: 1, Seq: 1}, false},
-		{"backwards", []*pb.Signed{second.Wire(), first.Wire()}, document.Version{Term: 1, Seq: 1}, false},
-		{"of an unpinned root", []*pb.Signed{forged.Wire(), forged2.Wire()}, document.Version{Term: 1, Seq: 1}, false},
-		{"that lists the pinned root without its signature", []*pb.Signed{withRoot}, document.Version{Term: 1, Seq: 1}, false},
-		{"true ones before forged ones", []*pb.Signed{first.Wire(), forged2.Wire()}, document.Version{Term: 1, Seq: 1}, false},
+		{"whole", []*documentpb.Signed{first.Wire(), second.Wire(), third.Wire()}, document.Version{Term: 1, Seq: 1}, true},
+		{"from the middle", []*documentpb.Signed{second.Wire(), third.Wire()}, document.Version{Term: 1, Seq: 2}, true},
+		{"the last alone", []*documentpb.Signed{third.Wire()}, document.Version{Term: 1, Seq: 2}, true},
+		{"older than the token", []*documentpb.Signed{first.Wire()}, document.Version{Term: 1, Seq: 2}, false},
+		{"with a hole", []*documentpb.Signed{first.Wire(), third.Wire()}, document.Version{Term: 1, Seq: 1}, false},
+		{"backwards", []*documentpb.Signed{second.Wire(), first.Wire()}, document.Version{Term: 1, Seq: 1}, false},
+		{"of an unpinned root", []*documentpb.Signed{forged.Wire(), forged2.Wire()}, document.Version{Term: 1, Seq: 1}, false},
+		{"that lists the pinned root without its signature", []*documentpb.Signed{withRoot}, document.Version{Term: 1, Seq: 1}, false},
+		{"true ones before forged ones", []*documentpb.Signed{first.Wire(), forged2.Wire()}, document.Version{Term: 1, Seq: 1}, false},
 		{"empty", nil, document.Version{}, false},
 	}
 	for _, test := range tests {
@@ -295,7 +301,7 @@ func FuzzDocument(f *testing.F) {
 	second, err := document.Next(first, next)
 	must(f, err)
 	pin := first.Roots[0].ID[:]
-	for _, wire := range []*pb.Signed{first.Wire(), next} {
+	for _, wire := range []*documentpb.Signed{first.Wire(), next} {
 		data, err := proto.Marshal(wire)
 		must(f, err)
 		f.Add(data)
@@ -309,7 +315,7 @@ func FuzzDocument(f *testing.F) {
 		if s, err := document.Next(first, wire); err == nil && !bytes.Equal(s.Wire().Payload, next.Payload) {
 			t.Errorf("a document nobody signed was accepted: %x", data)
 		}
-		if s, err := document.Chain([]*pb.Signed{wire}, [][]byte{pin}, document.Version{}); err == nil && s[0].Hash != first.Hash && s[0].Hash != second.Hash {
+		if s, err := document.Chain([]*documentpb.Signed{wire}, [][]byte{pin}, document.Version{}); err == nil && s[0].Hash != first.Hash && s[0].Hash != second.Hash {
 			t.Errorf("a chain nobody signed was accepted: %x", data)
 		}
 		_, _ = document.Stored(wire)
@@ -317,23 +323,23 @@ func FuzzDocument(f *testing.F) {
 	})
 }
 
-func resigned(t testing.TB, s *document.Sealed, k document.Key, change func(*pb.Document)) *pb.Signed {
+func resigned(t testing.TB, s *document.Sealed, k document.Key, change func(*documentpb.Document)) *documentpb.Signed {
 	t.Helper()
-	var d pb.Document
+	var d documentpb.Document
 	must(t, proto.Unmarshal(s.Wire().Payload, &d))
 	if change != nil {
 		change(&d)
 	}
 	payload, err := proto.Marshal(&d)
 	must(t, err)
-	return &pb.Signed{Payload: payload, Signatures: []*pb.Signature{{RootId: k.Root.ID[:], Signature: signature(t, k, payload)}}}
+	return &documentpb.Signed{Payload: payload, Signatures: []*documentpb.Signature{{RootId: k.Root.ID[:], Signature: signature(t, k, payload)}}}
 }
 
-func flipped(s *document.Sealed) *pb.Signed {
+func flipped(s *document.Sealed) *documentpb.Signed {
 	p := bytes.Clone(s.Wire().Payload)
 	i := bytes.Index(p, []byte("west"))
 	p[i] ^= 1
-	return &pb.Signed{Payload: p, Signatures: s.Wire().Signatures}
+	return &documentpb.Signed{Payload: p, Signatures: s.Wire().Signatures}
 }
 
 func must(t testing.TB, err error) {

@@ -11,7 +11,7 @@ import (
 	"strings"
 	"time"
 
-	pb "isthmus.dev/isthmus/api/document"
+	"isthmus.dev/isthmus/api/peer/documentpb"
 	"isthmus.dev/isthmus/internal/hint"
 	"isthmus.dev/isthmus/mesh"
 	"isthmus.dev/isthmus/trust/bundle"
@@ -31,10 +31,10 @@ const (
 )
 
 // Profile is how the server is known that publishes a bundle.
-type Profile = pb.Link_Profile
+type Profile = documentpb.Link_Profile
 
 // The profiles, by their names in SPIFFE.
-var Profiles = map[string]Profile{"https_spiffe": pb.Link_HTTPS_SPIFFE, "https_web": pb.Link_HTTPS_WEB}
+var Profiles = map[string]Profile{"https_spiffe": documentpb.Link_HTTPS_SPIFFE, "https_web": documentpb.Link_HTTPS_WEB}
 
 // Link is the trust domain of somebody else. It is immutable.
 type Link struct {
@@ -69,8 +69,8 @@ func (s *Sealed) Still(l *Link) (*Link, bool) {
 	return now, ok && now.Endpoint == l.Endpoint && now.Bundle.TrustDomain == l.Bundle.TrustDomain
 }
 
-func (l *Link) encode() *pb.Link {
-	w := &pb.Link{
+func (l *Link) encode() *documentpb.Link {
+	w := &documentpb.Link{
 		Name: string(l.Name), TrustDomain: string(l.Bundle.TrustDomain), Sequence: l.Bundle.Sequence, Endpoint: l.Endpoint, Profile: l.Profile,
 		EndpointId: l.EndpointID, Namespaces: l.Namespaces,
 	}
@@ -83,7 +83,7 @@ func (l *Link) encode() *pb.Link {
 	return w
 }
 
-func decodeLinks(in []*pb.Link) ([]Link, error) {
+func decodeLinks(in []*documentpb.Link) ([]Link, error) {
 	if len(in) > maxLinks {
 		return nil, fmt.Errorf("%d links (limit %d)", len(in), maxLinks)
 	}
@@ -182,11 +182,11 @@ func (l *Link) checkEndpoint() error {
 		return hint.Wrap(fmt.Errorf("bundle endpoint %.100q is not an https URL", l.Endpoint), "use https://HOST[:PORT][/PATH]")
 	}
 	switch l.Profile {
-	case pb.Link_HTTPS_WEB:
+	case documentpb.Link_HTTPS_WEB:
 		if l.EndpointID != "" {
 			return hint.Wrap(errors.New("profile https_web does not use a SPIFFE ID"), "omit --endpoint-id, or use profile https_spiffe")
 		}
-	case pb.Link_HTTPS_SPIFFE:
+	case documentpb.Link_HTTPS_SPIFFE:
 		path, in := strings.CutPrefix(l.EndpointID, "spiffe://"+string(l.Bundle.TrustDomain)+"/")
 		if !in || path == "" || len(l.EndpointID) > maxEndpoint {
 			err := fmt.Errorf("endpoint ID %.100q is not in trust domain %q", l.EndpointID, l.Bundle.TrustDomain)

@@ -15,7 +15,7 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
-	pb "isthmus.dev/isthmus/api/document"
+	"isthmus.dev/isthmus/api/peer/documentpb"
 	"isthmus.dev/isthmus/federation/document"
 	"isthmus.dev/isthmus/internal/hint"
 	"isthmus.dev/isthmus/mesh"
@@ -43,7 +43,7 @@ var spire = pkix.Name{Country: []string{"US"}, Organization: []string{"SPIFFE"}}
 func link(t testing.TB) document.Link {
 	return document.Link{
 		Name: "partner", Bundle: bundle.Bundle{TrustDomain: "partner.example.org", Roots: []*x509.Certificate{foreign(t, spire, nil)}},
-		Endpoint: "https://spire.partner.example.org:8443", Profile: pb.Link_HTTPS_SPIFFE, EndpointID: "spiffe://partner.example.org/spire/server",
+		Endpoint: "https://spire.partner.example.org:8443", Profile: documentpb.Link_HTTPS_SPIFFE, EndpointID: "spiffe://partner.example.org/spire/server",
 		Namespaces: []string{"shop"},
 	}
 }
@@ -124,7 +124,7 @@ func TestLinkRefused(t *testing.T) {
 	}{
 		{"a second SPIRE server, whose root has the same name and another key ID", func(*document.Link) {}, ""},
 		{"a domain that ours is below", func(l *document.Link) { l.Bundle.TrustDomain, l.EndpointID = "test", "spiffe://test/a" }, ""},
-		{"a web server", func(l *document.Link) { l.Profile, l.EndpointID = pb.Link_HTTPS_WEB, "" }, ""},
+		{"a web server", func(l *document.Link) { l.Profile, l.EndpointID = documentpb.Link_HTTPS_WEB, "" }, ""},
 		{"the federation itself", func(l *document.Link) { l.Bundle.TrustDomain = "fed.test" }, "belongs to this federation"},
 		{"a member", func(l *document.Link) { l.Bundle.TrustDomain = "east.fed.test" }, "belongs to this federation"},
 		{"below a member", func(l *document.Link) { l.Bundle.TrustDomain = "a.b.fed.test" }, "belongs to this federation"},
@@ -149,7 +149,7 @@ func TestLinkRefused(t *testing.T) {
 		{"an endless URL", func(l *document.Link) { l.Endpoint += "/" + strings.Repeat("x", 3000) }, "https URL"},
 		{"an endpoint of another domain, whose roots nobody knows", func(l *document.Link) { l.EndpointID = "spiffe://third.org/spire/server" }, "not in trust domain"},
 		{"no endpoint ID", func(l *document.Link) { l.EndpointID = "" }, "not in trust domain"},
-		{"a web server with an ID", func(l *document.Link) { l.Profile = pb.Link_HTTPS_WEB }, "does not use a SPIFFE ID"},
+		{"a web server with an ID", func(l *document.Link) { l.Profile = documentpb.Link_HTTPS_WEB }, "does not use a SPIFFE ID"},
 		{"no profile", func(l *document.Link) { l.Profile = 0 }, "unknown profile"},
 		{"a bad namespace", func(l *document.Link) { l.Namespaces = []string{"Shop"} }, "DNS-1123"},
 	} {
@@ -168,8 +168,8 @@ func TestLinkRefused(t *testing.T) {
 			t.Errorf("%s: got %v with hint %q, want an error with %q and a hint", test.why, err, hint.Of(err), test.want)
 		}
 		// A hostile authority signs what it likes.
-		wire := resigned(t, first, key, func(d *pb.Document) {
-			d.Links = append(d.Links, &pb.Link{
+		wire := resigned(t, first, key, func(d *documentpb.Document) {
+			d.Links = append(d.Links, &documentpb.Link{
 				Name: string(l.Name), TrustDomain: string(l.Bundle.TrustDomain), Endpoint: l.Endpoint, Profile: l.Profile, EndpointId: l.EndpointID, Namespaces: l.Namespaces,
 			})
 			for _, c := range l.Bundle.Roots {

@@ -6,8 +6,8 @@ import (
 	"slices"
 	"time"
 
-	auditpb "isthmus.dev/isthmus/api/audit"
-	pb "isthmus.dev/isthmus/api/document"
+	"isthmus.dev/isthmus/api/peer/auditpb"
+	"isthmus.dev/isthmus/api/peer/documentpb"
 	"isthmus.dev/isthmus/trust/rotation"
 )
 
@@ -49,7 +49,7 @@ func (s *Sealed) changed(change func(*Document)) *Sealed {
 }
 
 // encode adds n to a document. What is not known is left out, as in documents from before there were notes.
-func (n Notes) encode(to *pb.Document) {
+func (n Notes) encode(to *documentpb.Document) {
 	if n.Recovery != [32]byte{} {
 		to.RecoveryHash = n.Recovery[:]
 	}
@@ -58,7 +58,7 @@ func (n Notes) encode(to *pb.Document) {
 	}
 }
 
-func decodeNotes(in *pb.Document) (n Notes, err error) {
+func decodeNotes(in *documentpb.Document) (n Notes, err error) {
 	for _, hash := range [][]byte{in.RecoveryHash, in.AuditHead.GetHash()} {
 		if len(hash) != 0 && len(hash) != sha256.Size {
 			return n, fmt.Errorf("a hash has %d bytes, expected a SHA-256 hash", len(hash))

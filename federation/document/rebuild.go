@@ -5,7 +5,7 @@ import (
 	"slices"
 	"time"
 
-	pb "isthmus.dev/isthmus/api/document"
+	"isthmus.dev/isthmus/api/peer/documentpb"
 	"isthmus.dev/isthmus/mesh"
 	"isthmus.dev/isthmus/trust/ca"
 )
@@ -96,9 +96,9 @@ func (d *Document) addLostKeys(t *mesh.Trust) {
 	}
 }
 
-func (d *Document) encodeLostKeys() (out []*pb.BurntName) {
+func (d *Document) encodeLostKeys() (out []*documentpb.BurntName) {
 	for _, l := range d.currentLostKeys(d.Issued) {
-		w := &pb.BurntName{Name: string(l.Name), UntilUnix: l.Until.Unix()}
+		w := &documentpb.BurntName{Name: string(l.Name), UntilUnix: l.Until.Unix()}
 		for _, r := range l.Roots {
 			w.Roots = append(w.Roots, r[:])
 		}
@@ -110,7 +110,7 @@ func (d *Document) encodeLostKeys() (out []*pb.BurntName) {
 	return out
 }
 
-func decodeLostKeys(in []*pb.BurntName) (out []lostKey, err error) {
+func decodeLostKeys(in []*documentpb.BurntName) (out []lostKey, err error) {
 	if len(in) > MaxMembers {
 		return nil, fmt.Errorf("%d lost keys (limit %d)", len(in), MaxMembers)
 	}
@@ -124,7 +124,7 @@ func decodeLostKeys(in []*pb.BurntName) (out []lostKey, err error) {
 	return out, nil
 }
 
-func decodeLostKey(w *pb.BurntName) (l lostKey, err error) {
+func decodeLostKey(w *documentpb.BurntName) (l lostKey, err error) {
 	if len(w.GetKeys()) > maxLostKeys {
 		return l, fmt.Errorf("%d keys (limit %d)", len(w.GetKeys()), maxLostKeys)
 	}

@@ -5,7 +5,7 @@ import (
 	"slices"
 	"time"
 
-	pb "isthmus.dev/isthmus/api/document"
+	"isthmus.dev/isthmus/api/peer/documentpb"
 	"isthmus.dev/isthmus/mesh"
 )
 
@@ -27,5 +27,5 @@ func Restore(prev *Sealed, key Key, authority mesh.ClusterName, now time.Time) (
 // Vouches tells whether a root that is trusted in d, and not tainted, has signed a document of another branch: a root from
 // before cannot undo its own end.
 func Vouches(d, s *Sealed) bool {
-	return slices.ContainsFunc(d.Roots, func(r Root) bool { return r.State != pb.Root_TAINTED && s.signedBy(&r) })
+	return slices.ContainsFunc(d.Roots, func(r Root) bool { return r.State != documentpb.Root_TAINTED && s.signedBy(&r) })
 }

@@ -8,7 +8,7 @@ import (
 	"slices"
 	"time"
 
-	pb "isthmus.dev/isthmus/api/document"
+	"isthmus.dev/isthmus/api/peer/documentpb"
 	"isthmus.dev/isthmus/mesh"
 	"isthmus.dev/isthmus/trust/rotation"
 )
@@ -17,13 +17,13 @@ import (
 const maxID = 64
 
 // phases are what the wire calls them.
-var phases = map[rotation.Phase]pb.Rotation_Phase{
-	rotation.Idle: pb.Rotation_PHASE_UNSPECIFIED, rotation.Distribute: pb.Rotation_DISTRIBUTE, rotation.Canary: pb.Rotation_CANARY,
-	rotation.Switch: pb.Rotation_SWITCH, rotation.Soak: pb.Rotation_SOAK, rotation.Retire: pb.Rotation_RETIRE, rotation.Rollback: pb.Rotation_ROLLBACK,
-	rotation.Keys: pb.Rotation_KEYS,
+var phases = map[rotation.Phase]documentpb.Rotation_Phase{
+	rotation.Idle: documentpb.Rotation_PHASE_UNSPECIFIED, rotation.Distribute: documentpb.Rotation_DISTRIBUTE, rotation.Canary: documentpb.Rotation_CANARY,
+	rotation.Switch: documentpb.Rotation_SWITCH, rotation.Soak: documentpb.Rotation_SOAK, rotation.Retire: documentpb.Rotation_RETIRE, rotation.Rollback: documentpb.Rotation_ROLLBACK,
+	rotation.Keys: documentpb.Rotation_KEYS,
 }
 
-func phaseOf(p pb.Rotation_Phase) (rotation.Phase, error) {
+func phaseOf(p documentpb.Rotation_Phase) (rotation.Phase, error) {
 	for phase, w := range phases {
 		if w == p {
 			return phase, nil
@@ -32,11 +32,11 @@ func phaseOf(p pb.Rotation_Phase) (rotation.Phase, error) {
 	return rotation.Idle, fmt.Errorf("unknown phase %d", p)
 }
 
-func encodeRotation(r *rotation.Rotation) *pb.Rotation {
+func encodeRotation(r *rotation.Rotation) *documentpb.Rotation {
 	if r == nil {
 		return nil
 	}
-	w := &pb.Rotation{
+	w := &documentpb.Rotation{
 		Id: r.ID, Forced: r.Forced, StartedUnix: r.Started.Unix(), PauseAfter: phases[r.PauseAfter], SoakMs: r.Soak.Milliseconds(),
 		Phase: phases[r.Phase], From: r.From[:], To: r.To[:], ForwardOnly: r.ForwardOnly,
 	}
@@ -49,7 +49,7 @@ func encodeRotation(r *rotation.Rotation) *pb.Rotation {
 	return w
 }
 
-func decodeRotation(w *pb.Rotation) (*rotation.Rotation, error) {
+func decodeRotation(w *documentpb.Rotation) (*rotation.Rotation, error) {
 	if w == nil {
 		return nil, nil
 	}
@@ -84,7 +84,7 @@ func rootID(b []byte) (id mesh.RootID, err error) {
 	return mesh.RootID(b), nil
 }
 
-func decodeBurnt(w *pb.BurntName) (Burnt, error) {
+func decodeBurnt(w *documentpb.BurntName) (Burnt, error) {
 	b := Burnt{Name: mesh.ClusterName(w.GetName()), Until: time.Unix(w.GetUntilUnix(), 0).UTC(), Evicted: w.GetEvicted()}
 	if len(w.GetRoots()) > maxRoots {
 		return b, fmt.Errorf("%d roots (limit %d)", len(w.Roots), maxRoots)

@@ -10,7 +10,7 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
-	pb "isthmus.dev/isthmus/api/document"
+	"isthmus.dev/isthmus/api/peer/documentpb"
 	"isthmus.dev/isthmus/federation/document"
 	"isthmus.dev/isthmus/mesh"
 	"isthmus.dev/isthmus/trust/ca"
@@ -79,7 +79,7 @@ func TestRotation(t *testing.T) {
 	if len(held.Roots) != 1 || held.Roots[0].ID != added.Root.ID || held.Epoch != 1 || held.Version.Seq != 7 {
 		t.Errorf("it ends with %+v, want the new root alone in epoch 1, 6 documents later", held.Document)
 	}
-	if chain, err := document.Chain([]*pb.Signed{first.Wire(), held.Wire()}, [][]byte{old.Root.ID[:]}, first.Version); err == nil {
+	if chain, err := document.Chain([]*documentpb.Signed{first.Wire(), held.Wire()}, [][]byte{old.Root.ID[:]}, first.Version); err == nil {
 		t.Errorf("a joiner took %d documents with a hole", len(chain))
 	}
 }
@@ -109,16 +109,16 @@ func TestBridge(t *testing.T) {
 }
 
 // leading is s with another bridge to its second root, signed by keys.
-func leading(t testing.TB, s *document.Sealed, bridge []byte, keys ...document.Key) *pb.Signed {
+func leading(t testing.TB, s *document.Sealed, bridge []byte, keys ...document.Key) *documentpb.Signed {
 	t.Helper()
-	var d pb.Document
+	var d documentpb.Document
 	must(t, proto.Unmarshal(s.Wire().Payload, &d))
 	d.Roots[1].Bridge = bridge
 	payload, err := proto.Marshal(&d)
 	must(t, err)
-	wire := &pb.Signed{Payload: payload}
+	wire := &documentpb.Signed{Payload: payload}
 	for _, k := range keys {
-		wire.Signatures = append(wire.Signatures, &pb.Signature{RootId: k.Root.ID[:], Signature: signature(t, k, payload)})
+		wire.Signatures = append(wire.Signatures, &documentpb.Signature{RootId: k.Root.ID[:], Signature: signature(t, k, payload)})
 	}
 	return wire
 }

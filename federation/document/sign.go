@@ -10,7 +10,7 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
-	pb "isthmus.dev/isthmus/api/document"
+	"isthmus.dev/isthmus/api/peer/documentpb"
 	"isthmus.dev/isthmus/internal/hint"
 	"isthmus.dev/isthmus/trust/rotation"
 )
@@ -23,11 +23,11 @@ type Sealed struct {
 	*Document
 	// Hash is the SHA-256 of the payload: what the next document carries.
 	Hash [32]byte
-	wire *pb.Signed
+	wire *documentpb.Signed
 }
 
 // Wire is the signed form, for peers and for disk. It must not be changed.
-func (s *Sealed) Wire() *pb.Signed { return s.wire }
+func (s *Sealed) Wire() *documentpb.Signed { return s.wire }
 
 // ErrGap is a document that does not follow the one held: those between are missing.
 var ErrGap = errors.New("federation documents between the two versions are missing")
@@ -62,14 +62,14 @@ func sign(d *Document, keys []Key) (*Sealed, error) {
 	if len(payload) > MaxBytes {
 		return nil, fmt.Errorf("sign federation document %s: it has %d bytes (limit %d)", d.Version, len(payload), MaxBytes)
 	}
-	wire := &pb.Signed{Payload: payload}
+	wire := &documentpb.Signed{Payload: payload}
 	digest := digest(payload)
 	for _, k := range keys {
 		sig, err := k.Signer.Sign(rand.Reader, digest[:], crypto.SHA256)
 		if err != nil {
 			return nil, fmt.Errorf("sign federation document %s: %w", d.Version, err)
 		}
-		wire.Signatures = append(wire.Signatures, &pb.Signature{RootId: k.Root.ID[:], Signature: sig})
+		wire.Signatures = append(wire.Signatures, &documentpb.Signature{RootId: k.Root.ID[:], Signature: sig})
 	}
 	return &Sealed{Document: d, Hash: sha256.Sum256(payload), wire: wire}, nil
 }
@@ -77,7 +77,7 @@ func sign(d *Document, keys []Key) (*Sealed, error) {
 func digest(payload []byte) [32]byte { return sha256.Sum256(append([]byte(domain), payload...)) }
 
 // open decodes a signed document. Nothing is verified yet.
-func open(wire *pb.Signed) (*Sealed, error) {
+func open(wire *documentpb.Signed) (*Sealed, error) {
 	if len(wire.GetSignatures()) > maxSignatures {
 		return nil, fmt.Errorf("federation document has %d signatures (limit %d)", len(wire.GetSignatures()), maxSignatures)
 	}
@@ -112,7 +112,7 @@ func (s *Sealed) signedBy(root *Root) bool {
 // signedIn tells whether the root that signs according to d signed s.
 func (s *Sealed) signedIn(d *Document) bool {
 	for i := range d.Roots {
-		if d.Roots[i].State == pb.Root_ACTIVE && s.signedBy(&d.Roots[i]) {
+		if d.Roots[i].State == documentpb.Root_ACTIVE && s.signedBy(&d.Roots[i]) {
 			return true
 		}
 	}
@@ -121,7 +121,7 @@ func (s *Sealed) signedIn(d *Document) bool {
 
 // Next verifies the document that follows prev: hash, order, a signature by the root that signs according to prev, and
 // one by every root that is new, which proves that its key exists.
-func Next(prev *Sealed, wire *pb.Signed) (*Sealed, error) {
+func Next(prev *Sealed, wire *documentpb.Signed) (*Sealed, error) {
 	s, err := open(wire)
 	if err != nil {
 		return nil, err
@@ -163,7 +163,7 @@ func follows(prev, s *Sealed) error {
 // Conflict compares an offered document with the one held of the same version, or with its predecessor's roots (prev,
 // nil if unknown). It returns nil if they are the same, *Alarm if the offered one is truly signed, and another error if
 // anybody could have made it.
-func Conflict(held, prev *Sealed, wire *pb.Signed) error {
+func Conflict(held, prev *Sealed, wire *documentpb.Signed) error {
 	s, err := open(wire)
 	if err != nil {
 		return err
@@ -180,12 +180,12 @@ func Conflict(held, prev *Sealed, wire *pb.Signed) error {
 }
 
 // Claimed decodes a signed document. Nothing of it is verified: it only says what it wants to be.
-func Claimed(wire *pb.Signed) (*Sealed, error) { return open(wire) }
+func Claimed(wire *documentpb.Signed) (*Sealed, error) { return open(wire) }
 
 // Chain verifies documents of a federation this cluster knows nothing of but pins: key hashes of roots, from a token.
 // The chain may start anywhere. It is accepted if its documents follow each other and one of version floor or above is
 // signed by a pinned root: hashes then vouch for what is before, signatures for what is after.
-func Chain(wires []*pb.Signed, pins [][]byte, floor Version) ([]*Sealed, error) {
+func Chain(wires []*documentpb.Signed, pins [][]byte, floor Version) ([]*Sealed, error) {
 	if len(wires) == 0 {
 		return nil, errors.New("no federation document")
 	}
@@ -219,7 +219,7 @@ func Chain(wires []*pb.Signed, pins [][]byte, floor Version) ([]*Sealed, error) 
 
 // Stored verifies documents this cluster verified before it stored them: it finds damage, not fraud, for the first one
 // has nothing to follow.
-func Stored(wire *pb.Signed) (*Sealed, error) {
+func Stored(wire *documentpb.Signed) (*Sealed, error) {
 	s, err := open(wire)
 	if err != nil {
 		return nil, err
@@ -233,11 +233,11 @@ func Stored(wire *pb.Signed) (*Sealed, error) {
 }
 
 // Unmarshal decodes the signed form from a file or a message, bounded.
-func Unmarshal(data []byte) (*pb.Signed, error) {
+func Unmarshal(data []byte) (*documentpb.Signed, error) {
 	if len(data) > MaxBytes+64<<10 {
 		return nil, fmt.Errorf("signed federation document has %d bytes (limit %d)", len(data), MaxBytes+64<<10)
 	}
-	var wire pb.Signed
+	var wire documentpb.Signed
 	if err := proto.Unmarshal(data, &wire); err != nil {
 		return nil, fmt.Errorf("cannot decode the signed federation document: %w", err)
 	}

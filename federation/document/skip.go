@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"slices"
 
-	pb "isthmus.dev/isthmus/api/document"
+	"isthmus.dev/isthmus/api/peer/documentpb"
 	"isthmus.dev/isthmus/trust/rotation"
 )
 
@@ -13,7 +13,7 @@ import (
 //
 // The signer of such a document could have signed the same content as the one after prev, so a skip gives nobody new
 // powers. Only the hash link is missing, and with it the proof that prev is an ancestor.
-func Skip(prev *Sealed, wire *pb.Signed) (*Sealed, error) {
+func Skip(prev *Sealed, wire *documentpb.Signed) (*Sealed, error) {
 	s, err := open(wire)
 	if err != nil {
 		return nil, err
@@ -57,7 +57,7 @@ func keepsRemovals(prev, s *Sealed) error {
 }
 
 // Intact is the check of [Stored] without decoding, for a document that is known to list these roots.
-func Intact(wire *pb.Signed, roots []Root) bool {
+func Intact(wire *documentpb.Signed, roots []Root) bool {
 	s := &Sealed{wire: wire}
 	return slices.ContainsFunc(roots, func(r Root) bool { return s.signedBy(&r) })
 }

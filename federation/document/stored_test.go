@@ -7,9 +7,9 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
-	pb "isthmus.dev/isthmus/api/document"
+	"isthmus.dev/isthmus/api/peer/documentpb"
 	"isthmus.dev/isthmus/federation/document"
-	"isthmus.dev/isthmus/internal/golden"
+	"isthmus.dev/isthmus/test/kit/golden"
 )
 
 // Two documents of one federation as an earlier run of this program signed them.
@@ -42,9 +42,9 @@ func TestStored(t *testing.T) {
 }
 
 // stored reads the two documents.
-func stored(t testing.TB) (*document.Sealed, *pb.Signed) {
+func stored(t testing.TB) (*document.Sealed, *documentpb.Signed) {
 	t.Helper()
-	var wires []*pb.Signed
+	var wires []*documentpb.Signed
 	for _, path := range []string{storedFirst, storedSecond} {
 		data, err := os.ReadFile(path)
 		must(t, err)

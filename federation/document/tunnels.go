@@ -4,9 +4,9 @@ import (
 	"fmt"
 	"math"
 
-	pb "isthmus.dev/isthmus/api/document"
-	"isthmus.dev/isthmus/internal/tunnels"
+	"isthmus.dev/isthmus/api/peer/documentpb"
 	"isthmus.dev/isthmus/mesh"
+	"isthmus.dev/isthmus/mesh/tunnels"
 )
 
 // followHubs gives each member behind a hub the addresses that the hub has in this document. One document therefore moves or
@@ -54,14 +54,14 @@ func (d *Document) checkTunnels() error {
 	return nil
 }
 
-func encodeVia(via []mesh.Tunnel) (out []*pb.Tunnel) {
+func encodeVia(via []mesh.Tunnel) (out []*documentpb.Tunnel) {
 	for _, t := range via {
-		out = append(out, &pb.Tunnel{Hub: string(t.Hub), Port: uint32(t.Port)})
+		out = append(out, &documentpb.Tunnel{Hub: string(t.Hub), Port: uint32(t.Port)})
 	}
 	return out
 }
 
-func decodeVia(via []*pb.Tunnel) (out []mesh.Tunnel, err error) {
+func decodeVia(via []*documentpb.Tunnel) (out []mesh.Tunnel, err error) {
 	if len(via) > tunnels.MaxHubs {
 		return nil, fmt.Errorf("%d hubs (limit %d)", len(via), tunnels.MaxHubs)
 	}

@@ -7,10 +7,10 @@ import (
 	"testing"
 	"time"
 
-	pb "isthmus.dev/isthmus/api/document"
+	"isthmus.dev/isthmus/api/peer/documentpb"
 	"isthmus.dev/isthmus/federation/document"
-	"isthmus.dev/isthmus/internal/tunnels"
 	"isthmus.dev/isthmus/mesh"
+	"isthmus.dev/isthmus/mesh/tunnels"
 )
 
 func behind(name mesh.ClusterName, via ...mesh.Tunnel) document.Member {
@@ -79,7 +79,7 @@ func TestTunnelsFollowTheirHubs(t *testing.T) {
 
 func TestEarlierReleasesReadTheAddressesAtHubs(t *testing.T) {
 	key := newKey(t)
-	read, err := document.Stored(resigned(t, withHubs(t, key), key, func(d *pb.Document) { d.Members[2].Via = nil }))
+	read, err := document.Stored(resigned(t, withHubs(t, key), key, func(d *documentpb.Document) { d.Members[2].Via = nil }))
 	must(t, err)
 	if got, want := pathOfShop(read), "[192.0.2.1:15500 192.0.2.2:15501] via []"; got != want {
 		t.Errorf("got %s, want %s", got, want)
@@ -96,17 +96,17 @@ func TestInvalidTunnelsAreRejected(t *testing.T) {
 	must(t, err)
 	for _, c := range []struct {
 		why  string
-		via  []*pb.Tunnel
+		via  []*documentpb.Tunnel
 		want string // empty: accepted
 	}{
-		{"the same number at another hub", []*pb.Tunnel{{Hub: "west", Port: 15500}}, ""},
-		{"another member's port", []*pb.Tunnel{{Hub: "west", Port: 15501}}, "is taken"},
-		{"two ports at one hub", []*pb.Tunnel{{Hub: "west", Port: 15502}, {Hub: "west", Port: 15503}}, "another one there"},
-		{"no port", []*pb.Tunnel{{Hub: "west"}}, "invalid"},
-		{"a port beyond 65535", []*pb.Tunnel{{Hub: "west", Port: 1<<16 + 15502}}, "invalid"},
-		{"too many hubs", []*pb.Tunnel{{}, {}, {}, {}, {}}, "limit 4"},
+		{"the same number at another hub", []*documentpb.Tunnel{{Hub: "west", Port: 15500}}, ""},
+		{"another member's port", []*documentpb.Tunnel{{Hub: "west", Port: 15501}}, "is taken"},
+		{"two ports at one hub", []*documentpb.Tunnel{{Hub: "west", Port: 15502}, {Hub: "west", Port: 15503}}, "another one there"},
+		{"no port", []*documentpb.Tunnel{{Hub: "west"}}, "invalid"},
+		{"a port beyond 65535", []*documentpb.Tunnel{{Hub: "west", Port: 1<<16 + 15502}}, "invalid"},
+		{"too many hubs", []*documentpb.Tunnel{{}, {}, {}, {}, {}}, "limit 4"},
 	} {
-		_, err := document.Next(d, resigned(t, next, key, func(d *pb.Document) { d.Members[3].Via = c.via }))
+		_, err := document.Next(d, resigned(t, next, key, func(d *documentpb.Document) { d.Members[3].Via = c.via }))
 		if (err == nil) != (c.want == "") || err != nil && !strings.Contains(err.Error(), c.want) {
 			t.Errorf("%s: got %v, want %q", c.why, err, c.want)
 		}

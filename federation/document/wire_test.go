@@ -9,7 +9,7 @@ import (
 	"isthmus.dev/isthmus/federation/document"
 )
 
-// signature signs as api/document/document.proto says, independently of the package: it pins the form on the wire.
+// signature signs as api/peer/documentpb/document.proto says, independently of the package: it pins the form on the wire.
 func signature(t testing.TB, k document.Key, payload []byte) []byte {
 	t.Helper()
 	digest := sha256.Sum256(append([]byte("isthmus document v1\x00"), payload...))

@@ -6,7 +6,7 @@ import (
 	"slices"
 	"time"
 
-	"isthmus.dev/isthmus/internal/foreign"
+	"isthmus.dev/isthmus/internal/untrusted"
 	"isthmus.dev/isthmus/mesh"
 )
 
@@ -80,7 +80,7 @@ func (l *List) frame(sent []memberID, now time.Time) ([]byte, []memberID) {
 
 // parseFrame applies a frame to the list of its link, and returns the new list with one age for each member.
 func parseFrame(b []byte, listed []memberID) ([]memberID, []byte, error) {
-	r := foreign.New("gossip ages", b)
+	r := untrusted.New("gossip ages", b)
 	kept, added := int(r.Uint16("members kept")), int(r.Uint16("members added"))
 	if kept > len(listed) || kept+added > maxListed {
 		r.Fail("it keeps %d of %d members and adds %d (limit %d in all)", kept, len(listed), added, maxListed)

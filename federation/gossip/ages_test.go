@@ -15,8 +15,8 @@ import (
 	"testing/synctest"
 	"time"
 
-	"isthmus.dev/isthmus/internal/simnet"
 	"isthmus.dev/isthmus/mesh"
+	"isthmus.dev/isthmus/test/kit/simnet"
 )
 
 var largeMembers = flag.Int("members", 48, "size of the federation in TestLargeFederationConvergesOverFewLinks")

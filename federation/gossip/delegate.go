@@ -8,7 +8,7 @@ import (
 
 	"github.com/hashicorp/memberlist"
 
-	"isthmus.dev/isthmus/internal/foreign"
+	"isthmus.dev/isthmus/internal/untrusted"
 	"isthmus.dev/isthmus/mesh"
 )
 
@@ -30,7 +30,7 @@ func (delegate) MergeRemoteState([]byte, bool)   {}
 type alive struct{ list *List }
 
 func (a alive) NotifyAlive(n *memberlist.Node) (err error) {
-	defer foreign.Guard(a.list.config.Log, "gossip alive message", n.Name, &err)
+	defer untrusted.Guard(a.list.config.Log, "gossip alive message", n.Name, &err)
 	c := mesh.ClusterName(n.Name)
 	t := a.list.config.Trust()
 	if t == nil {
@@ -77,7 +77,7 @@ func (e events) NotifyLeave(n *memberlist.Node) {
 }
 
 func (e events) note(n *memberlist.Node, v verdict) {
-	defer foreign.Guard(e.list.config.Log, "gossip member event", n.Name, nil)
+	defer untrusted.Guard(e.list.config.Log, "gossip member event", n.Name, nil)
 	c := mesh.ClusterName(n.Name)
 	said, ok := e.list.heard(c, n.Meta)
 	e.list.note(c, func(s *sight) {
@@ -99,7 +99,7 @@ type ping struct{ list *List }
 func (ping) AckPayload() []byte { return nil }
 
 func (p ping) NotifyPingComplete(n *memberlist.Node, trip time.Duration, _ []byte) {
-	defer foreign.Guard(p.list.config.Log, "gossip ping result", n.Name, nil)
+	defer untrusted.Guard(p.list.config.Log, "gossip ping result", n.Name, nil)
 	c := mesh.ClusterName(n.Name)
 	p.list.mu.Lock()
 	defer p.list.mu.Unlock()

@@ -23,8 +23,8 @@ import (
 	"github.com/google/go-cmp/cmp/cmpopts"
 	"github.com/hashicorp/memberlist"
 
-	"isthmus.dev/isthmus/internal/simnet"
 	"isthmus.dev/isthmus/mesh"
+	"isthmus.dev/isthmus/test/kit/simnet"
 )
 
 // federation is many lists on one network.

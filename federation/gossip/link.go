@@ -11,7 +11,7 @@ import (
 	"golang.org/x/time/rate"
 
 	"isthmus.dev/isthmus/internal/backoff"
-	"isthmus.dev/isthmus/internal/foreign"
+	"isthmus.dev/isthmus/internal/untrusted"
 	"isthmus.dev/isthmus/mesh"
 )
 
@@ -85,14 +85,14 @@ func (k *link) send(ctx context.Context) {
 
 func (k *link) receive(ctx context.Context) (err error) {
 	l := k.list
-	defer foreign.Guard(l.config.Log, "gossip ages", string(k.peer), &err)
+	defer untrusted.Guard(l.config.Log, "gossip ages", string(k.peer), &err)
 	limit := rate.NewLimiter(rate.Every(leastGap/2), 4)
 	var listed []memberID
 	for silence, first := kindWithin, true; ; first = false {
 		if err := k.conn.SetReadDeadline(time.Now().Add(silence)); err != nil {
 			return err
 		}
-		r := foreign.From("gossip frame", k.conn, 2+maxPacket)
+		r := untrusted.From("gossip frame", k.conn, 2+maxPacket)
 		frame := r.Frame("ages", maxPacket)
 		period, member := k.period()
 		if r.Err() != nil || !member {

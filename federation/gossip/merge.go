@@ -6,7 +6,7 @@ import (
 
 	"github.com/hashicorp/memberlist"
 
-	"isthmus.dev/isthmus/internal/foreign"
+	"isthmus.dev/isthmus/internal/untrusted"
 	"isthmus.dev/isthmus/mesh"
 )
 
@@ -29,7 +29,7 @@ func (l *List) informant(shuffled []mesh.ClusterName) (mesh.ClusterName, bool) {
 type merge struct{ list *List }
 
 func (m merge) NotifyMerge(nodes []*memberlist.Node) error {
-	defer foreign.Guard(m.list.config.Log, "gossip full exchange", "", nil)
+	defer untrusted.Guard(m.list.config.Log, "gossip full exchange", "", nil)
 	if len(nodes) == 1 {
 		m.list.takeGoodbye(nodes[0])
 	}

@@ -10,7 +10,7 @@ import (
 	"fmt"
 	"net/netip"
 
-	"isthmus.dev/isthmus/internal/foreign"
+	"isthmus.dev/isthmus/internal/untrusted"
 	"isthmus.dev/isthmus/mesh"
 )
 
@@ -84,7 +84,7 @@ func (m Meta) encode(c mesh.ClusterName, sign func([]byte) ([]byte, error)) ([]b
 
 // open reads what is said to be of member c. Verify sees the signed bytes as they came; only what it lets pass is parsed.
 func open(c mesh.ClusterName, raw []byte, verify func(c mesh.ClusterName, message, signature []byte) error) (Meta, error) {
-	r := foreign.New("node metadata", raw)
+	r := untrusted.New("node metadata", raw)
 	if len(raw) > maxMeta {
 		r.Fail("it has %d bytes (limit %d)", len(raw), maxMeta)
 	}
@@ -104,7 +104,7 @@ func open(c mesh.ClusterName, raw []byte, verify func(c mesh.ClusterName, messag
 
 // parse reads a payload.
 func parse(payload []byte) (Meta, error) {
-	r := foreign.New("node metadata", payload)
+	r := untrusted.New("node metadata", payload)
 	m := Meta{Leaving: r.Byte("flags")&flagLeaving != 0}
 	m.Incarnation, m.Term, m.Seq = r.Uvarint("incarnation"), r.Uvarint("term"), r.Uvarint("sequence")
 	count := r.Byte("number of gateways")

@@ -6,7 +6,7 @@ import (
 	"io"
 	"strings"
 
-	"isthmus.dev/isthmus/internal/foreign"
+	"isthmus.dev/isthmus/internal/untrusted"
 )
 
 // What the library's protocol has, and what of it is taken. Compression, encryption and labels are off here, but the
@@ -60,7 +60,7 @@ const (
 // screenPacket gives the number of messages of a packet, or an error if it is not to be taken. A compound has no
 // compounds in it: the library makes none.
 func screenPacket(b []byte) (messages int, err error) {
-	r := foreign.New("gossip frame", b)
+	r := untrusted.New("gossip frame", b)
 	kind := messageKind(r.Byte("kind"))
 	if kind == msgChecked {
 		r.Uint32("checksum")
@@ -71,7 +71,7 @@ func screenPacket(b []byte) (messages int, err error) {
 		return 1, r.End()
 	}
 	count := int(r.Byte("number of parts"))
-	lengths := foreign.New("gossip frame", r.Bytes("lengths of parts", 2*count, 2*count))
+	lengths := untrusted.New("gossip frame", r.Bytes("lengths of parts", 2*count, 2*count))
 	for range count {
 		part := r.Bytes("part", int(lengths.Uint16("length of a part")), maxPacket)
 		if len(part) == 0 {
@@ -84,7 +84,7 @@ func screenPacket(b []byte) (messages int, err error) {
 }
 
 // take fails r if a message of that kind and size is not to be taken.
-func take(r *foreign.Reader, kind messageKind, allowed kinds, body []byte) {
+func take(r *untrusted.Reader, kind messageKind, allowed kinds, body []byte) {
 	if most, ok := allowed[kind]; !ok {
 		r.Fail("unsupported message type %d", kind)
 	} else if len(body) > most {
@@ -95,7 +95,7 @@ func take(r *foreign.Reader, kind messageKind, allowed kinds, body []byte) {
 // screenStream reads the one message a peer sends on a stream, whole. A full exchange may have that many nodes.
 func screenStream(from io.Reader, allowed kinds, nodes int) ([]byte, error) {
 	var message bytes.Buffer
-	r := foreign.From("gossip stream", io.TeeReader(bufio.NewReader(from), &message), 1+maxMessage+nodes*maxNode)
+	r := untrusted.From("gossip stream", io.TeeReader(bufio.NewReader(from), &message), 1+maxMessage+nodes*maxNode)
 	kind := messageKind(r.Byte("kind"))
 	if _, ok := allowed[kind]; !ok {
 		r.Fail("unsupported message type %d", kind)
@@ -119,7 +119,7 @@ func screenStream(from io.Reader, allowed kinds, nodes int) ([]byte, error) {
 
 // flat reads one map of MessagePack that has no maps or lists in it, of at most most bytes. It gives its numbers, by
 // their names in lower case: the library takes a field by its name in any case.
-func flat(r *foreign.Reader, most int) map[string]uint64 {
+func flat(r *untrusted.Reader, most int) map[string]uint64 {
 	end := r.Left() - most
 	count := int(r.Byte("map"))
 	switch {
@@ -153,7 +153,7 @@ func flat(r *foreign.Reader, most int) map[string]uint64 {
 
 // scalar reads a value of MessagePack that has no others in it: text or bytes of at most most, or a number. A negative
 // one is above every bound.
-func scalar(r *foreign.Reader, most int) (text string, number uint64, isText bool) {
+func scalar(r *untrusted.Reader, most int) (text string, number uint64, isText bool) {
 	lead := r.Byte("value")
 	length := -1
 	switch {

@@ -15,7 +15,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"isthmus.dev/isthmus/internal/foreign"
+	"isthmus.dev/isthmus/internal/untrusted"
 )
 
 // Frames as a hostile member makes them.
@@ -104,7 +104,7 @@ func TestScreenPacket(t *testing.T) {
 				if err != nil || got != tt.want {
 					t.Errorf("%d messages, %v; want %d", got, err, tt.want)
 				}
-			} else if err == nil || !errors.Is(err, foreign.ErrDamaged) || !strings.Contains(err.Error(), tt.err) {
+			} else if err == nil || !errors.Is(err, untrusted.ErrDamaged) || !strings.Contains(err.Error(), tt.err) {
 				t.Errorf("error is %v, want %q", err, tt.err)
 			}
 		})

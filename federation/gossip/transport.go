@@ -13,7 +13,7 @@ import (
 	"github.com/hashicorp/memberlist"
 	"golang.org/x/time/rate"
 
-	"isthmus.dev/isthmus/internal/foreign"
+	"isthmus.dev/isthmus/internal/untrusted"
 	"isthmus.dev/isthmus/mesh"
 )
 
@@ -162,7 +162,7 @@ func (t *transport) stream(peer mesh.ClusterName, c net.Conn, allowed kinds, clo
 				t.refuse(peer, err)
 			}
 		}()
-		defer foreign.Guard(t.config.Log, "gossip stream", string(peer), &err)
+		defer untrusted.Guard(t.config.Log, "gossip stream", string(peer), &err)
 		nodes := spareNodes
 		if trust := t.config.Trust(); trust != nil {
 			nodes += 2 * len(trust.Members)
@@ -174,7 +174,7 @@ func (t *transport) stream(peer mesh.ClusterName, c net.Conn, allowed kinds, clo
 
 // refuse tells, now and then, that something was not taken.
 func (t *transport) refuse(peer mesh.ClusterName, err error) {
-	if !errors.Is(err, foreign.ErrDamaged) {
+	if !errors.Is(err, untrusted.ErrDamaged) {
 		return // the connection has ended
 	}
 	t.mu.Lock()
@@ -254,7 +254,7 @@ func (t *transport) accept(peer mesh.ClusterName, c net.Conn) {
 
 // serve reads one incoming connection; true if it was handed to the protocol.
 func (t *transport) serve(peer mesh.ClusterName, c net.Conn) (handed bool) {
-	defer foreign.Guard(t.config.Log, "gossip connection", string(peer), nil)
+	defer untrusted.Guard(t.config.Log, "gossip connection", string(peer), nil)
 	kind := t.kind(peer, c)
 	key := takenKey{peer, kind}
 	if kind != kindPackets && kind != kindStream && (kind != kindAges || t.ages == nil) || !t.take(key, +1) {
@@ -284,7 +284,7 @@ func (t *transport) kind(peer mesh.ClusterName, c net.Conn) byte {
 	}
 	defer t.take(key, -1)
 	c.SetReadDeadline(time.Now().Add(kindWithin))
-	kind := foreign.From("gossip connection", c, 1).Byte("kind")
+	kind := untrusted.From("gossip connection", c, 1).Byte("kind")
 	c.SetReadDeadline(time.Time{})
 	return kind
 }
@@ -309,7 +309,7 @@ func (t *transport) read(peer mesh.ClusterName, c net.Conn) {
 	buffered := bufio.NewReader(c)
 	for {
 		c.SetReadDeadline(time.Now().Add(2 * idle))
-		r := foreign.From("gossip frame", buffered, 2+maxPacket)
+		r := untrusted.From("gossip frame", buffered, 2+maxPacket)
 		b := r.Frame("packet", maxPacket)
 		if r.Err() != nil || packets.Wait(t.ctx) != nil {
 			return
@@ -332,7 +332,7 @@ func (t *transport) read(peer mesh.ClusterName, c net.Conn) {
 
 // look screens one packet and gives the number of its messages.
 func (t *transport) look(peer mesh.ClusterName, b []byte) (n int, err error) {
-	defer foreign.Guard(t.config.Log, "gossip frame", string(peer), &err)
+	defer untrusted.Guard(t.config.Log, "gossip frame", string(peer), &err)
 	return t.screen(b)
 }
 

@@ -11,18 +11,18 @@ import (
 	"testing/synctest"
 	"time"
 
+	"isthmus.dev/isthmus/federation/federationtest"
 	"isthmus.dev/isthmus/federation/gossip"
-	"isthmus.dev/isthmus/federation/internal/testca"
 	"isthmus.dev/isthmus/federation/tunnel"
-	"isthmus.dev/isthmus/internal/simnet"
 	"isthmus.dev/isthmus/mesh"
+	"isthmus.dev/isthmus/test/kit/simnet"
 	"isthmus.dev/isthmus/trust/anchor"
 )
 
 // TestOverTheTunnel runs gossip as a control plane does: over TLS, through the endpoint behind the gateway.
 func TestOverTheTunnel(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		ca, network := testca.New(t), simnet.New()
+		ca, network := federationtest.New(t), simnet.New()
 		network.SetDelay(10 * time.Millisecond)
 		names := []mesh.ClusterName{"east", "west", "north"}
 		var members []mesh.Member
@@ -37,7 +37,7 @@ func TestOverTheTunnel(t *testing.T) {
 		var running sync.WaitGroup
 		var lists []*gossip.List
 		for _, c := range names {
-			trust := &mesh.Trust{Federation: testca.Federation, Self: c, Members: members}
+			trust := &mesh.Trust{Federation: federationtest.Federation, Self: c, Members: members}
 			leaf := ca.Leaf(c, mesh.PathFederation)
 			now := func() *mesh.Trust { return trust }
 			verify := func() *anchor.Verifier { return verifier }

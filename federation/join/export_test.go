@@ -3,7 +3,7 @@ package join
 import (
 	"crypto/tls"
 
-	pb "isthmus.dev/isthmus/api/join"
+	"isthmus.dev/isthmus/api/peer/joinpb"
 	"isthmus.dev/isthmus/mesh"
 )
 
@@ -11,7 +11,7 @@ import (
 var Check = check
 
 // ForgeMAC lets tests be a client that holds the secret but does not follow the protocol.
-func ForgeMAC(t *pb.Token, session *tls.ConnectionState, r *pb.AdmitRequest) []byte {
+func ForgeMAC(t *joinpb.Token, session *tls.ConnectionState, r *joinpb.AdmitRequest) []byte {
 	exp, err := exporter(session)
 	if err != nil {
 		panic(err)

@@ -11,7 +11,7 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
-	pb "isthmus.dev/isthmus/api/join"
+	"isthmus.dev/isthmus/api/peer/joinpb"
 	"isthmus.dev/isthmus/trust/ca"
 	"isthmus.dev/isthmus/trust/store"
 )
@@ -43,7 +43,7 @@ func FuzzAdmit(f *testing.F) {
 	if err != nil {
 		f.Fatal(err)
 	}
-	r := &pb.AdmitRequest{TokenId: make([]byte, idLen), Csr: csr, Nonce: make([]byte, nonceLen), Region: "us", Mac: make([]byte, 32), Gateways: []string{"192.0.2.1:15443"}}
+	r := &joinpb.AdmitRequest{TokenId: make([]byte, idLen), Csr: csr, Nonce: make([]byte, nonceLen), Region: "us", Mac: make([]byte, 32), Gateways: []string{"192.0.2.1:15443"}}
 	for _, more := range []int{0, 150} {
 		for range more {
 			r.Gateways = append(r.Gateways, "[2001:db8::1]:15443")
@@ -66,7 +66,7 @@ func FuzzAdmit(f *testing.F) {
 	s := NewServer(ServerConfig{Tokens: tokens, Log: slog.New(slog.DiscardHandler)})
 	p := &proven{id: "00", rec: record{ID: "00", Key: make([]byte, keyLen), Cluster: "west", Namespaces: []string{"shop"}}}
 	f.Fuzz(func(t *testing.T, raw []byte) {
-		var r pb.AdmitRequest
+		var r joinpb.AdmitRequest
 		if len(raw) > maxRequest || proto.Unmarshal(raw, &r) != nil {
 			return
 		}
@@ -85,7 +85,7 @@ func FuzzAnswer(f *testing.F) {
 	if err != nil {
 		f.Fatal(err)
 	}
-	response := &pb.AdmitResponse{Chain: [][]byte{{0x30, 0}, {0x30, 0}}, Mac: make([]byte, 32)}
+	response := &joinpb.AdmitResponse{Chain: [][]byte{{0x30, 0}, {0x30, 0}}, Mac: make([]byte, 32)}
 	for _, size := range []int{1, 64 << 10} {
 		response.Chain[0] = make([]byte, size)
 		raw, err := proto.Marshal(response)
@@ -94,15 +94,15 @@ func FuzzAnswer(f *testing.F) {
 		}
 		f.Add(raw)
 	}
-	j := &joining{Config: Config{Now: time.Now}, key: key.Public(), token: &pb.Token{Federation: "fed.test", Cluster: "west", RootPins: [][]byte{make([]byte, 32)}}}
+	j := &joining{Config: Config{Now: time.Now}, key: key.Public(), token: &joinpb.Token{Federation: "fed.test", Cluster: "west", RootPins: [][]byte{make([]byte, 32)}}}
 	f.Fuzz(func(t *testing.T, raw []byte) {
-		var r pb.AdmitResponse
+		var r joinpb.AdmitResponse
 		if proto.Unmarshal(raw, &r) != nil {
 			return
 		}
 		if _, err := j.verify(&r); err == nil {
 			t.Error("believed an authority whose root is not the token's")
 		}
-		_ = responseMAC(make([]byte, 32), make([]byte, 32), &pb.AdmitRequest{}, &r)
+		_ = responseMAC(make([]byte, 32), make([]byte, 32), &joinpb.AdmitRequest{}, &r)
 	})
 }

@@ -20,13 +20,13 @@ import (
 	"google.golang.org/grpc/credentials/insecure"
 	"google.golang.org/grpc/status"
 
-	pb "isthmus.dev/isthmus/api/join"
-	"isthmus.dev/isthmus/api/rpc/joinrpc"
+	"isthmus.dev/isthmus/api/peer/joinpb"
+	"isthmus.dev/isthmus/api/rpc/peerrpc"
+	"isthmus.dev/isthmus/api/rpc/rpcerror"
 	"isthmus.dev/isthmus/federation/document"
-	"isthmus.dev/isthmus/federation/internal/dialout"
+	"isthmus.dev/isthmus/federation/tunnel"
 	"isthmus.dev/isthmus/internal/backoff"
 	"isthmus.dev/isthmus/internal/hint"
-	"isthmus.dev/isthmus/internal/hint/wire"
 	"isthmus.dev/isthmus/internal/httpsproxy"
 	"isthmus.dev/isthmus/mesh"
 	"isthmus.dev/isthmus/trust/anchor"
@@ -87,7 +87,7 @@ func (c Config) Check(now time.Time) error {
 	return err
 }
 
-func (c Config) check(now time.Time) (*pb.Token, error) {
+func (c Config) check(now time.Time) (*joinpb.Token, error) {
 	token, err := Decode(c.Token)
 	if err != nil {
 		return nil, err
@@ -157,8 +157,8 @@ func Join(ctx context.Context, c Config) (*Result, error) {
 }
 
 // noPath returns an error if the authority's gateways failed because this host lacks their IP family, which no waiting changes.
-func noPath(ctx context.Context, token *pb.Token, failed error) error {
-	if !dialout.IsUnrouted(failed) {
+func noPath(ctx context.Context, token *joinpb.Token, failed error) error {
+	if !tunnel.IsUnrouted(failed) {
 		return nil
 	}
 	gateways, _ := document.ParseGateways(token.Gateways)
@@ -166,11 +166,11 @@ func noPath(ctx context.Context, token *pb.Token, failed error) error {
 		if g.Name == "" {
 			continue
 		}
-		if found, _ := dialout.LookupGateway(ctx, g.Name); len(found) > 0 { // all of one family
+		if found, _ := tunnel.LookupGateway(ctx, g.Name); len(found) > 0 { // all of one family
 			gateways[i].Address = netip.AddrPortFrom(found[0], g.Address.Port())
 		}
 	}
-	family := dialout.ThisHost().Lacks(gateways)
+	family := tunnel.ThisHost().Lacks(gateways)
 	if family == "" {
 		return nil
 	}
@@ -197,7 +197,7 @@ func (t *transient) Unwrap() error { return t.err }
 // joining is one try at one gateway.
 type joining struct {
 	Config
-	token  *pb.Token
+	token  *joinpb.Token
 	key    crypto.PublicKey
 	csr    []byte
 	began  time.Time
@@ -236,7 +236,7 @@ func (j *joining) try(ctx context.Context, gateway string) (*Result, error) {
 	}
 	j.phase("handshake")
 
-	request := &pb.AdmitRequest{TokenId: j.token.Id, Csr: j.csr, Nonce: random(nonceLen), Region: j.Region, Gateways: j.Gateways}
+	request := &joinpb.AdmitRequest{TokenId: j.token.Id, Csr: j.csr, Nonce: random(nonceLen), Region: j.Region, Gateways: j.Gateways}
 	request.WithoutState = j.WithoutState
 	key := deriveKey(j.token.Secret, j.token.Id)
 	request.Mac = requestMAC(key, exp, mesh.ClusterName(j.token.Cluster), request)
@@ -260,7 +260,7 @@ func (j *joining) try(ctx context.Context, gateway string) (*Result, error) {
 
 // VerifyAuthority checks the chain a join endpoint presents before anything is said to it: leaf, intermediate and the
 // root, whose key the token pins; the leaf has to be the authority's control plane.
-func VerifyAuthority(t *pb.Token, chain []*x509.Certificate, now time.Time) error {
+func VerifyAuthority(t *joinpb.Token, chain []*x509.Certificate, now time.Time) error {
 	if len(chain) < 2 {
 		return errors.New("the server sent no root CA certificate")
 	}
@@ -294,9 +294,9 @@ func VerifyAuthority(t *pb.Token, chain []*x509.Certificate, now time.Time) erro
 }
 
 // admit makes the one call over conn.
-func admit(ctx context.Context, conn net.Conn, request *pb.AdmitRequest) (*pb.AdmitResponse, error) {
+func admit(ctx context.Context, conn net.Conn, request *joinpb.AdmitRequest) (*joinpb.AdmitResponse, error) {
 	var taken atomic.Bool
-	client, err := grpc.NewClient("passthrough:///join", wire.SendRelease(),
+	client, err := grpc.NewClient("passthrough:///join", rpcerror.SendRelease(),
 		// TLS is done already, on this very connection.
 		grpc.WithTransportCredentials(insecure.NewCredentials()),
 		grpc.WithContextDialer(func(context.Context, string) (net.Conn, error) {
@@ -310,26 +310,26 @@ func admit(ctx context.Context, conn net.Conn, request *pb.AdmitRequest) (*pb.Ad
 		return nil, fmt.Errorf("create client: %w", err)
 	}
 	defer client.Close()
-	return joinrpc.NewJoinClient(client).Admit(ctx, request)
+	return peerrpc.NewJoinClient(client).Admit(ctx, request)
 }
 
 // explain turns the authority's refusal into words for a person.
 func (j *joining) explain(err error) error {
 	switch status.Code(err) {
 	case codes.Unavailable, codes.DeadlineExceeded, codes.ResourceExhausted:
-		return &transient{wire.Error(err)}
+		return &transient{rpcerror.Error(err)}
 	case codes.PermissionDenied:
-		if reason := wire.Error(err); hint.CodeOf(reason) != "" {
+		if reason := rpcerror.Error(err); hint.CodeOf(reason) != "" {
 			return reason
 		}
 		return fault(CodeRefused, "the token may be revoked, or the federation was recreated; create a new token on the authority cluster: "+createCommand(j.token.Cluster, j.token.Rejoin),
 			"the authority rejected the join token for cluster %q", j.token.Cluster)
 	}
-	return wire.Error(err)
+	return rpcerror.Error(err)
 }
 
 // verify checks the answer against the token alone.
-func (j *joining) verify(r *pb.AdmitResponse) (*Result, error) {
+func (j *joining) verify(r *joinpb.AdmitResponse) (*Result, error) {
 	chain, err := parse(r.Chain)
 	if err != nil {
 		return nil, err

@@ -24,8 +24,8 @@ import (
 	"google.golang.org/grpc/status"
 	"google.golang.org/protobuf/proto"
 
-	pb "isthmus.dev/isthmus/api/join"
-	"isthmus.dev/isthmus/api/rpc/joinrpc"
+	"isthmus.dev/isthmus/api/peer/joinpb"
+	"isthmus.dev/isthmus/api/rpc/peerrpc"
 	"isthmus.dev/isthmus/federation/join"
 	"isthmus.dev/isthmus/federation/membership"
 	"isthmus.dev/isthmus/federation/tunnel"
@@ -48,7 +48,7 @@ type authority struct {
 	calls *atomic.Int64 // of Admit, before anything is checked
 	fail  *atomic.Bool  // the authority fails after the token was used
 	// instead serves in the place of the real service.
-	instead joinrpc.JoinServer
+	instead peerrpc.JoinServer
 }
 
 func newAuthority(t *testing.T) *authority {
@@ -98,14 +98,14 @@ func (a *authority) serve() {
 			a.calls.Add(1)
 			return h(ctx, req)
 		}))...)
-	var service joinrpc.JoinServer = join.NewServer(join.ServerConfig{
+	var service peerrpc.JoinServer = join.NewServer(join.ServerConfig{
 		Tokens: a.m.Tokens(), Now: a.now, Log: slog.New(slog.DiscardHandler),
 		Admitter: func() join.Admitter { return admitter{a.m.Admitter(), a} },
 	})
 	if a.instead != nil {
 		service = a.instead
 	}
-	joinrpc.RegisterJoinServer(s, service)
+	peerrpc.RegisterJoinServer(s, service)
 	ctx, cancel := context.WithCancel(context.Background())
 	var wg sync.WaitGroup
 	wg.Go(func() { ts.Serve(ctx, l) })
@@ -117,7 +117,7 @@ func (a *authority) dial(ctx context.Context, _ string) (net.Conn, error) {
 	return new(net.Dialer).DialContext(ctx, "tcp", a.addr)
 }
 
-func (a *authority) token(cluster mesh.ClusterName) *pb.Token {
+func (a *authority) token(cluster mesh.ClusterName) *joinpb.Token {
 	a.t.Helper()
 	s, _, err := a.m.CreateToken(join.Grant{Cluster: cluster, Namespaces: []string{"shop"}})
 	must(a.t, err)
@@ -127,7 +127,7 @@ func (a *authority) token(cluster mesh.ClusterName) *pb.Token {
 }
 
 // config is a joiner with a key of its own.
-func (a *authority) config(t *pb.Token) join.Config {
+func (a *authority) config(t *joinpb.Token) join.Config {
 	a.t.Helper()
 	key, err := ca.NewKey()
 	must(a.t, err)
@@ -219,12 +219,12 @@ func TestRefusals(t *testing.T) {
 	a := newAuthority(t)
 	tests := []struct {
 		why    string
-		change func(*pb.Token)
+		change func(*joinpb.Token)
 	}{
-		{"unknown", func(t *pb.Token) { t.Id = bytes.Repeat([]byte{7}, 16) }},
-		{"wrong secret", func(t *pb.Token) { t.Secret = bytes.Repeat([]byte{7}, 32) }},
-		{"renamed to another cluster", func(t *pb.Token) { t.Cluster = "north" }},
-		{"revoked", func(tok *pb.Token) {
+		{"unknown", func(t *joinpb.Token) { t.Id = bytes.Repeat([]byte{7}, 16) }},
+		{"wrong secret", func(t *joinpb.Token) { t.Secret = bytes.Repeat([]byte{7}, 32) }},
+		{"renamed to another cluster", func(t *joinpb.Token) { t.Cluster = "north" }},
+		{"revoked", func(tok *joinpb.Token) {
 			if n, err := a.m.Tokens().Revoke("west"); n == 0 || err != nil {
 				t.Errorf("revoked %d, %v", n, err)
 			}
@@ -232,7 +232,7 @@ func TestRefusals(t *testing.T) {
 				t.Errorf("a mistyped name: %v", err)
 			}
 		}},
-		{"expired by the authority's clock", func(*pb.Token) { a.clock.Add(int64(join.DefaultLife + time.Second)) }},
+		{"expired by the authority's clock", func(*joinpb.Token) { a.clock.Add(int64(join.DefaultLife + time.Second)) }},
 	}
 	var first string
 	for _, test := range tests {
@@ -258,7 +258,7 @@ func TestRefusals(t *testing.T) {
 }
 
 // raw is the whole answer on the wire to one request.
-func (a *authority) raw(t *testing.T, tok *pb.Token) string {
+func (a *authority) raw(t *testing.T, tok *joinpb.Token) string {
 	t.Helper()
 	conn := a.session(t, tok)
 	r := request(t, tok)
@@ -270,7 +270,7 @@ func (a *authority) raw(t *testing.T, tok *pb.Token) string {
 }
 
 // session opens a TLS connection to the join endpoint.
-func (a *authority) session(t *testing.T, tok *pb.Token) *tls.Conn {
+func (a *authority) session(t *testing.T, tok *joinpb.Token) *tls.Conn {
 	t.Helper()
 	raw, err := a.dial(t.Context(), "")
 	must(t, err)
@@ -283,22 +283,22 @@ func (a *authority) session(t *testing.T, tok *pb.Token) *tls.Conn {
 	return conn
 }
 
-func request(t *testing.T, tok *pb.Token) *pb.AdmitRequest {
+func request(t *testing.T, tok *joinpb.Token) *joinpb.AdmitRequest {
 	t.Helper()
 	key, err := ca.NewKey()
 	must(t, err)
 	csr, err := ca.RequestFor(key)
 	must(t, err)
-	return &pb.AdmitRequest{TokenId: tok.Id, Csr: csr, Nonce: make([]byte, 32), Region: "us"}
+	return &joinpb.AdmitRequest{TokenId: tok.Id, Csr: csr, Nonce: make([]byte, 32), Region: "us"}
 }
 
-func call(t *testing.T, conn net.Conn, r *pb.AdmitRequest) (*pb.AdmitResponse, error) {
+func call(t *testing.T, conn net.Conn, r *joinpb.AdmitRequest) (*joinpb.AdmitResponse, error) {
 	t.Helper()
 	client, err := grpc.NewClient("passthrough:///x", grpc.WithTransportCredentials(insecure.NewCredentials()),
 		grpc.WithContextDialer(func(context.Context, string) (net.Conn, error) { return conn, nil }))
 	must(t, err)
 	defer client.Close()
-	return joinrpc.NewJoinClient(client).Admit(t.Context(), r)
+	return peerrpc.NewJoinClient(client).Admit(t.Context(), r)
 }
 
 // TestRelay: a request whose MAC was made in another TLS session is worth nothing, though everything else is right.
@@ -314,11 +314,11 @@ func TestRelay(t *testing.T) {
 	}
 	// The same request where it belongs, with any part changed.
 	state = own.ConnectionState()
-	for why, change := range map[string]func(*pb.AdmitRequest){
-		"region":   func(r *pb.AdmitRequest) { r.Region = "eu" },
-		"gateways": func(r *pb.AdmitRequest) { r.Gateways = []string{"192.0.2.66:1"} },
-		"csr":      func(r *pb.AdmitRequest) { r.Csr = request(t, tok).Csr },
-		"nonce":    func(r *pb.AdmitRequest) { r.Nonce[0] ^= 1 },
+	for why, change := range map[string]func(*joinpb.AdmitRequest){
+		"region":   func(r *joinpb.AdmitRequest) { r.Region = "eu" },
+		"gateways": func(r *joinpb.AdmitRequest) { r.Gateways = []string{"192.0.2.66:1"} },
+		"csr":      func(r *joinpb.AdmitRequest) { r.Csr = request(t, tok).Csr },
+		"nonce":    func(r *joinpb.AdmitRequest) { r.Nonce[0] ^= 1 },
 	} {
 		a.clock.Add(int64(time.Second))
 		r := request(t, tok)
@@ -342,15 +342,15 @@ func TestBadRequests(t *testing.T) {
 	tok := a.token("west")
 	tests := []struct {
 		why    string
-		change func(*pb.AdmitRequest)
+		change func(*joinpb.AdmitRequest)
 		want   codes.Code
 	}{
-		{"a CSR that is none", func(r *pb.AdmitRequest) { r.Csr = []byte("x") }, codes.InvalidArgument},
-		{"a CSR that proves nothing", func(r *pb.AdmitRequest) { r.Csr[len(r.Csr)-1] ^= 1 }, codes.InvalidArgument},
-		{"a gateway that is none", func(r *pb.AdmitRequest) { r.Gateways = []string{"0.0.0.0:1"} }, codes.InvalidArgument},
-		{"a region with markup", func(r *pb.AdmitRequest) { r.Region = "<b>" }, codes.InvalidArgument},
-		{"more than 4 KiB", func(r *pb.AdmitRequest) { r.Region = strings.Repeat("x", 5000) }, codes.PermissionDenied},
-		{"no nonce", func(r *pb.AdmitRequest) { r.Nonce = nil }, codes.PermissionDenied},
+		{"a CSR that is none", func(r *joinpb.AdmitRequest) { r.Csr = []byte("x") }, codes.InvalidArgument},
+		{"a CSR that proves nothing", func(r *joinpb.AdmitRequest) { r.Csr[len(r.Csr)-1] ^= 1 }, codes.InvalidArgument},
+		{"a gateway that is none", func(r *joinpb.AdmitRequest) { r.Gateways = []string{"0.0.0.0:1"} }, codes.InvalidArgument},
+		{"a region with markup", func(r *joinpb.AdmitRequest) { r.Region = "<b>" }, codes.InvalidArgument},
+		{"more than 4 KiB", func(r *joinpb.AdmitRequest) { r.Region = strings.Repeat("x", 5000) }, codes.PermissionDenied},
+		{"no nonce", func(r *joinpb.AdmitRequest) { r.Nonce = nil }, codes.PermissionDenied},
 	}
 	for _, test := range tests {
 		t.Run(test.why, func(t *testing.T) {
@@ -443,11 +443,11 @@ func TestImpostors(t *testing.T) {
 
 // parrot answers as the authority would, without knowing the token's secret.
 type parrot struct {
-	joinrpc.UnimplementedJoinServer
+	peerrpc.UnimplementedJoinServer
 	a *authority
 }
 
-func (p parrot) Admit(ctx context.Context, r *pb.AdmitRequest) (*pb.AdmitResponse, error) {
+func (p parrot) Admit(ctx context.Context, r *joinpb.AdmitRequest) (*joinpb.AdmitResponse, error) {
 	key, err := ca.CheckRequest(r.Csr)
 	if err != nil {
 		return nil, err
@@ -456,7 +456,7 @@ func (p parrot) Admit(ctx context.Context, r *pb.AdmitRequest) (*pb.AdmitRespons
 	if err != nil {
 		return nil, err
 	}
-	return &pb.AdmitResponse{Chain: [][]byte{out.Chain[0].Raw, out.Chain[1].Raw}, Documents: out.Documents, Mac: make([]byte, 32)}, nil
+	return &joinpb.AdmitResponse{Chain: [][]byte{out.Chain[0].Raw, out.Chain[1].Raw}, Documents: out.Documents, Mac: make([]byte, 32)}, nil
 }
 
 // TestAnswerNeedsSecret: even who holds the authority's keys cannot answer without the token's secret.
@@ -524,7 +524,7 @@ func TestStrangersUseNothingUp(t *testing.T) {
 	defer stranger.Close()
 	refused := 0
 	for {
-		_, err := joinrpc.NewJoinClient(stranger).Admit(t.Context(), &pb.AdmitRequest{})
+		_, err := peerrpc.NewJoinClient(stranger).Admit(t.Context(), &joinpb.AdmitRequest{})
 		if status.Code(err) != codes.PermissionDenied {
 			break // the connection has had its bytes
 		}

@@ -7,7 +7,7 @@ import (
 	"encoding/binary"
 	"fmt"
 
-	pb "isthmus.dev/isthmus/api/join"
+	"isthmus.dev/isthmus/api/peer/joinpb"
 	"isthmus.dev/isthmus/mesh"
 )
 
@@ -37,7 +37,7 @@ func transcript(key []byte, label string, parts ...[]byte) []byte {
 	return mac.Sum(nil)
 }
 
-func requestMAC(key, exporter []byte, cluster mesh.ClusterName, r *pb.AdmitRequest) []byte {
+func requestMAC(key, exporter []byte, cluster mesh.ClusterName, r *joinpb.AdmitRequest) []byte {
 	parts := [][]byte{exporter, r.TokenId, r.Csr, []byte(cluster), []byte(r.Region), r.Nonce}
 	for _, g := range r.Gateways {
 		parts = append(parts, []byte(g))
@@ -45,7 +45,7 @@ func requestMAC(key, exporter []byte, cluster mesh.ClusterName, r *pb.AdmitReque
 	return transcript(key, "isthmus join request v1", parts...)
 }
 
-func responseMAC(key, exporter []byte, request *pb.AdmitRequest, r *pb.AdmitResponse) []byte {
+func responseMAC(key, exporter []byte, request *joinpb.AdmitRequest, r *joinpb.AdmitResponse) []byte {
 	parts := [][]byte{exporter, request.Mac}
 	for _, c := range r.Chain {
 		parts = append(parts, []byte("certificate"), c)

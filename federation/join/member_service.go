@@ -13,11 +13,11 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
-	pb "isthmus.dev/isthmus/api/join"
-	"isthmus.dev/isthmus/api/rpc/joinrpc"
+	"isthmus.dev/isthmus/api/peer/joinpb"
+	"isthmus.dev/isthmus/api/rpc/peerrpc"
+	"isthmus.dev/isthmus/api/rpc/rpcerror"
 	"isthmus.dev/isthmus/federation/document"
-	"isthmus.dev/isthmus/internal/hint/wire"
-	"isthmus.dev/isthmus/internal/soakbuild"
+	"isthmus.dev/isthmus/internal/version"
 	"isthmus.dev/isthmus/mesh"
 	"isthmus.dev/isthmus/trust/anchor"
 	"isthmus.dev/isthmus/trust/ca"
@@ -59,7 +59,7 @@ type MemberServiceConfig struct {
 
 // MemberService is what the authority does for members: it renews their intermediates and lets them leave.
 type MemberService struct {
-	joinrpc.UnimplementedMembershipServer
+	peerrpc.UnimplementedMembershipServer
 	config MemberServiceConfig
 
 	mu sync.Mutex // guards what follows
@@ -109,13 +109,13 @@ func (m *MemberService) mayRenew(c mesh.ClusterName, epoch uint64) bool {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if r := m.renewals[c]; r.limit == nil || r.epoch < epoch {
-		m.renewals[c] = renewals{epoch: epoch, limit: rate.NewLimiter(rate.Every(soakbuild.Period(renewEvery)), renewAtOnce)}
+		m.renewals[c] = renewals{epoch: epoch, limit: rate.NewLimiter(rate.Every(version.SoakPeriod(renewEvery)), renewAtOnce)}
 	}
 	return m.renewals[c].limit.Allow()
 }
 
-// Renew implements joinrpc.MembershipServer.
-func (m *MemberService) Renew(ctx context.Context, r *pb.RenewRequest) (*pb.RenewResponse, error) {
+// Renew implements peerrpc.MembershipServer.
+func (m *MemberService) Renew(ctx context.Context, r *joinpb.RenewRequest) (*joinpb.RenewResponse, error) {
 	cluster, registrar, err := m.caller(ctx)
 	if err != nil {
 		return nil, err
@@ -125,7 +125,7 @@ func (m *MemberService) Renew(ctx context.Context, r *pb.RenewRequest) (*pb.Rene
 
 // RenewFor is Renew for a member that the caller of this function has verified, by other means than the present anchors. It
 // counts with the others.
-func (m *MemberService) RenewFor(ctx context.Context, cluster mesh.ClusterName, r *pb.RenewRequest) (*pb.RenewResponse, error) {
+func (m *MemberService) RenewFor(ctx context.Context, cluster mesh.ClusterName, r *joinpb.RenewRequest) (*joinpb.RenewResponse, error) {
 	registrar := m.config.Registrar()
 	if registrar == nil {
 		return nil, status.Error(codes.FailedPrecondition, "this cluster is not the federation's authority")
@@ -133,7 +133,7 @@ func (m *MemberService) RenewFor(ctx context.Context, cluster mesh.ClusterName, 
 	return m.renew(ctx, cluster, registrar, r)
 }
 
-func (m *MemberService) renew(ctx context.Context, cluster mesh.ClusterName, registrar Registrar, r *pb.RenewRequest) (*pb.RenewResponse, error) {
+func (m *MemberService) renew(ctx context.Context, cluster mesh.ClusterName, registrar Registrar, r *joinpb.RenewRequest) (*joinpb.RenewResponse, error) {
 	if !m.mayRenew(cluster, registrar.Epoch(cluster)) {
 		return nil, status.Errorf(codes.ResourceExhausted, "cluster %q renews its intermediate CA too often; retry in %v", cluster, renewEvery)
 	}
@@ -143,9 +143,9 @@ func (m *MemberService) renew(ctx context.Context, cluster mesh.ClusterName, reg
 	}
 	chain, err := registrar.Renew(ctx, cluster, key)
 	if err != nil {
-		return nil, wire.Status(err)
+		return nil, rpcerror.Status(err)
 	}
-	out := &pb.RenewResponse{}
+	out := &joinpb.RenewResponse{}
 	for _, c := range chain {
 		out.Chain = append(out.Chain, c.Raw)
 	}
@@ -163,8 +163,8 @@ func (m *MemberService) mayMove(c mesh.ClusterName) bool {
 	return m.moves[c].Allow()
 }
 
-// Move implements joinrpc.MembershipServer.
-func (m *MemberService) Move(ctx context.Context, r *pb.MoveRequest) (*pb.MoveResponse, error) {
+// Move implements peerrpc.MembershipServer.
+func (m *MemberService) Move(ctx context.Context, r *joinpb.MoveRequest) (*joinpb.MoveResponse, error) {
 	cluster, registrar, err := m.caller(ctx)
 	if err != nil {
 		return nil, err
@@ -180,21 +180,21 @@ func (m *MemberService) Move(ctx context.Context, r *pb.MoveRequest) (*pb.MoveRe
 		return nil, status.Errorf(codes.ResourceExhausted, "the gateways of cluster %q change too often; retry in %v", cluster, moveEvery)
 	}
 	if err := registrar.Move(ctx, cluster, gateways); err != nil {
-		return nil, wire.Status(err)
+		return nil, rpcerror.Status(err)
 	}
-	return &pb.MoveResponse{}, nil
+	return &joinpb.MoveResponse{}, nil
 }
 
-// Leave implements joinrpc.MembershipServer.
-func (m *MemberService) Leave(ctx context.Context, _ *pb.LeaveRequest) (*pb.LeaveResponse, error) {
+// Leave implements peerrpc.MembershipServer.
+func (m *MemberService) Leave(ctx context.Context, _ *joinpb.LeaveRequest) (*joinpb.LeaveResponse, error) {
 	cluster, registrar, err := m.caller(ctx)
 	if err != nil {
 		return nil, err
 	}
 	until, err := registrar.Leave(ctx, cluster)
 	if err != nil {
-		return nil, wire.Status(err)
+		return nil, rpcerror.Status(err)
 	}
 	m.config.Log.Info("cluster left", "cluster", cluster)
-	return &pb.LeaveResponse{BurntUntilUnix: until.Unix()}, nil
+	return &joinpb.LeaveResponse{BurntUntilUnix: until.Unix()}, nil
 }

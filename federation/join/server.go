@@ -19,13 +19,13 @@ import (
 	"google.golang.org/grpc/status"
 	"google.golang.org/protobuf/proto"
 
-	docpb "isthmus.dev/isthmus/api/document"
-	pb "isthmus.dev/isthmus/api/join"
-	"isthmus.dev/isthmus/api/rpc/joinrpc"
+	"isthmus.dev/isthmus/api/peer/documentpb"
+	"isthmus.dev/isthmus/api/peer/joinpb"
+	"isthmus.dev/isthmus/api/rpc/peerrpc"
+	"isthmus.dev/isthmus/api/rpc/rpcerror"
 	"isthmus.dev/isthmus/federation/document"
 	"isthmus.dev/isthmus/federation/tunnel"
 	"isthmus.dev/isthmus/internal/hint"
-	"isthmus.dev/isthmus/internal/hint/wire"
 	"isthmus.dev/isthmus/mesh"
 	"isthmus.dev/isthmus/trust/ca"
 )
@@ -71,8 +71,8 @@ type Admission struct {
 
 // Admitted is the answer to an Admission.
 type Admitted struct {
-	Chain     []*x509.Certificate // intermediate, then root
-	Documents []*docpb.Signed     // oldest first; the last one has the new member
+	Chain     []*x509.Certificate  // intermediate, then root
+	Documents []*documentpb.Signed // oldest first; the last one has the new member
 }
 
 // Admitter signs. It is the authority.
@@ -95,7 +95,7 @@ type ServerConfig struct {
 
 // Server is the Join service.
 type Server struct {
-	joinrpc.UnimplementedJoinServer
+	peerrpc.UnimplementedJoinServer
 	config ServerConfig
 	limit  *rate.Limiter
 	// told is how often strangers are told of.
@@ -117,8 +117,8 @@ func NewServer(c ServerConfig) *Server {
 // malformed request look alike.
 func refused() error { return status.Error(codes.PermissionDenied, "not admitted") }
 
-// Admit implements joinrpc.JoinServer.
-func (s *Server) Admit(ctx context.Context, r *pb.AdmitRequest) (*pb.AdmitResponse, error) {
+// Admit implements peerrpc.JoinServer.
+func (s *Server) Admit(ctx context.Context, r *joinpb.AdmitRequest) (*joinpb.AdmitResponse, error) {
 	admitter := s.config.Admitter()
 	if admitter == nil || proto.Size(r) > maxRequest || len(r.TokenId) != idLen || len(r.Nonce) != nonceLen {
 		return nil, refused()
@@ -140,9 +140,9 @@ func (s *Server) Admit(ctx context.Context, r *pb.AdmitRequest) (*pb.AdmitRespon
 	out, err := s.admit(ctx, admitter, p, r)
 	if err != nil {
 		s.config.Log.Warn("join rejected", "cluster", p.rec.Cluster, "err", err)
-		return nil, wire.Status(err)
+		return nil, rpcerror.Status(err)
 	}
-	response := &pb.AdmitResponse{Documents: out.Documents}
+	response := &joinpb.AdmitResponse{Documents: out.Documents}
 	for _, c := range out.Chain {
 		response.Chain = append(response.Chain, c.Raw)
 	}
@@ -153,7 +153,7 @@ func (s *Server) Admit(ctx context.Context, r *pb.AdmitRequest) (*pb.AdmitRespon
 
 // admit checks what the request asks for, uses the token up and has the authority sign, in this order: a request that
 // can be seen to be useless does not cost the token.
-func (s *Server) admit(ctx context.Context, admitter Admitter, p *proven, r *pb.AdmitRequest) (*Admitted, error) {
+func (s *Server) admit(ctx context.Context, admitter Admitter, p *proven, r *joinpb.AdmitRequest) (*Admitted, error) {
 	key, err := ca.CheckRequest(r.Csr)
 	if err != nil {
 		return nil, invalid(err)

@@ -20,7 +20,7 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
-	pb "isthmus.dev/isthmus/api/join"
+	"isthmus.dev/isthmus/api/peer/joinpb"
 	"isthmus.dev/isthmus/federation/document"
 	"isthmus.dev/isthmus/internal/hint"
 	"isthmus.dev/isthmus/mesh"
@@ -57,7 +57,7 @@ const (
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 
 // Encode writes a token as isth1.<base64url>.<crc32c>.
-func Encode(t *pb.Token) (string, error) {
+func Encode(t *joinpb.Token) (string, error) {
 	data, err := proto.MarshalOptions{Deterministic: true}.Marshal(t)
 	if err != nil {
 		return "", fmt.Errorf("encode token: %w", err)
@@ -70,7 +70,7 @@ func checksum(data []byte) string {
 }
 
 // Decode reads a token and says, without asking anybody, what is wrong with it. No error repeats the token.
-func Decode(s string) (*pb.Token, error) {
+func Decode(s string) (*joinpb.Token, error) {
 	s = strings.TrimSpace(s)
 	again := "copy the whole token that `isthmus cluster token create` printed, from " + Prefix + " to the end"
 	rest, ok := strings.CutPrefix(s, Prefix)
@@ -91,7 +91,7 @@ func Decode(s string) (*pb.Token, error) {
 	if checksum(data) != sum {
 		return nil, fault(CodeTruncated, again, "the join token is truncated or modified: its checksum does not match")
 	}
-	var t pb.Token
+	var t joinpb.Token
 	if err := proto.Unmarshal(data, &t); err != nil {
 		return nil, fault(CodeMalformed, again, "the join token is damaged: it cannot be decoded")
 	}
@@ -106,7 +106,7 @@ func fault(code, fix, format string, args ...any) error {
 }
 
 // validate checks the parts of a token.
-func validate(t *pb.Token) error {
+func validate(t *joinpb.Token) error {
 	if err := mesh.FederationName(t.Federation).Validate(); err != nil {
 		return err
 	}
@@ -131,7 +131,7 @@ func validate(t *pb.Token) error {
 
 // check says, without asking anybody, why t cannot be used now by this cluster. Self is the name this cluster wants;
 // empty if the token decides.
-func check(t *pb.Token, self mesh.ClusterName, now time.Time) error {
+func check(t *joinpb.Token, self mesh.ClusterName, now time.Time) error {
 	if self != "" && self != mesh.ClusterName(t.Cluster) {
 		return fault(CodeOther, fmt.Sprintf("create a token for this cluster on the authority cluster: isthmus cluster token create %s; "+
 			"or, if this cluster's name is reserved, join under the name %s through the control plane's admin socket: isthmus --admin SOCKET cluster join --token T", self, t.Cluster),

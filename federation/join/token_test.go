@@ -12,20 +12,20 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
-	pb "isthmus.dev/isthmus/api/join"
+	"isthmus.dev/isthmus/api/peer/joinpb"
 	"isthmus.dev/isthmus/federation/join"
 	"isthmus.dev/isthmus/internal/hint"
 )
 
-func sample() *pb.Token {
-	return &pb.Token{
+func sample() *joinpb.Token {
+	return &joinpb.Token{
 		Federation: "fed.test", Cluster: "west", Authority: "east", Gateways: []string{"192.0.2.1:15443"},
 		RootPins: [][]byte{make([]byte, 32)}, Term: 1, Seq: 1, Id: make([]byte, 16), Secret: []byte(strings.Repeat("s", 32)),
 		ExpiresUnix: time.Now().Add(time.Minute).Unix(), Namespaces: []string{"shop"},
 	}
 }
 
-func encode(t testing.TB, change func(*pb.Token)) string {
+func encode(t testing.TB, change func(*joinpb.Token)) string {
 	t.Helper()
 	tok := sample()
 	if change != nil {
@@ -54,10 +54,10 @@ func TestDecode(t *testing.T) {
 		{"one character changed", strings.Replace(whole, whole[20:21], flip(whole[20]), 1), join.CodeTruncated},
 		{"a space within", whole[:20] + " " + whole[20:], join.CodeMalformed},
 		{"huge", "isth1." + strings.Repeat("A", 1<<20), join.CodeMalformed},
-		{"no pin", encode(t, func(t *pb.Token) { t.RootPins = nil }), join.CodeMalformed},
-		{"a short secret", encode(t, func(t *pb.Token) { t.Secret = t.Secret[:8] }), join.CodeMalformed},
-		{"a cluster name that is none", encode(t, func(t *pb.Token) { t.Cluster = "West!" }), join.CodeMalformed},
-		{"a gateway that is none", encode(t, func(t *pb.Token) { t.Gateways = []string{"gw"} }), join.CodeMalformed},
+		{"no pin", encode(t, func(t *joinpb.Token) { t.RootPins = nil }), join.CodeMalformed},
+		{"a short secret", encode(t, func(t *joinpb.Token) { t.Secret = t.Secret[:8] }), join.CodeMalformed},
+		{"a cluster name that is none", encode(t, func(t *joinpb.Token) { t.Cluster = "West!" }), join.CodeMalformed},
+		{"a gateway that is none", encode(t, func(t *joinpb.Token) { t.Gateways = []string{"gw"} }), join.CodeMalformed},
 	}
 	for _, test := range tests {
 		t.Run(test.why, func(t *testing.T) {
@@ -93,13 +93,13 @@ func TestCheck(t *testing.T) {
 	tests := []struct {
 		why, code string
 		self      string
-		change    func(*pb.Token)
+		change    func(*joinpb.Token)
 	}{
 		{"good", "", "", nil},
 		{"for this cluster", "", "west", nil},
 		{"for another cluster", join.CodeOther, "north", nil},
-		{"expired", join.CodeExpired, "", func(t *pb.Token) { t.ExpiresUnix = now.Unix() }},
-		{"without a gateway", join.CodeMalformed, "", func(t *pb.Token) { t.Gateways = nil }},
+		{"expired", join.CodeExpired, "", func(t *joinpb.Token) { t.ExpiresUnix = now.Unix() }},
+		{"without a gateway", join.CodeMalformed, "", func(t *joinpb.Token) { t.Gateways = nil }},
 	}
 	for _, test := range tests {
 		t.Run(test.why, func(t *testing.T) {
@@ -120,7 +120,7 @@ func TestBadTokenAsksNobody(t *testing.T) {
 	for _, test := range []struct{ why, token, code string }{
 		{"truncated", "isth1.", join.CodeTruncated},
 		{"for another cluster", encode(t, nil), join.CodeOther},
-		{"expired", encode(t, func(t *pb.Token) { t.Cluster, t.ExpiresUnix = "north", 1 }), join.CodeExpired},
+		{"expired", encode(t, func(t *joinpb.Token) { t.Cluster, t.ExpiresUnix = "north", 1 }), join.CodeExpired},
 	} {
 		_, err := join.Join(t.Context(), join.Config{
 			Token: test.token, Self: "north",
@@ -138,7 +138,7 @@ func FuzzDecode(f *testing.F) {
 	f.Add(whole)
 	f.Add(whole[:len(whole)-3])
 	f.Add("isth1..")
-	f.Add(encode(f, func(tok *pb.Token) {
+	f.Add(encode(f, func(tok *joinpb.Token) {
 		for i := range 300 {
 			tok.Namespaces = append(tok.Namespaces, fmt.Sprintf("namespace-%030d", i))
 		}

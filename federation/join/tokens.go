@@ -13,13 +13,13 @@ import (
 
 	"golang.org/x/time/rate"
 
-	docpb "isthmus.dev/isthmus/api/document"
-	pb "isthmus.dev/isthmus/api/join"
+	"isthmus.dev/isthmus/api/peer/documentpb"
+	"isthmus.dev/isthmus/api/peer/joinpb"
 	"isthmus.dev/isthmus/federation/audit"
 	"isthmus.dev/isthmus/federation/document"
 	"isthmus.dev/isthmus/internal/hint"
-	"isthmus.dev/isthmus/internal/tunnels"
 	"isthmus.dev/isthmus/mesh"
+	"isthmus.dev/isthmus/mesh/tunnels"
 	"isthmus.dev/isthmus/trust/store"
 )
 
@@ -127,7 +127,7 @@ type Grant struct {
 }
 
 // Create makes a token for d's federation and stores its public side.
-func (t *Tokens) Create(d *document.Document, g Grant) (*pb.Token, error) {
+func (t *Tokens) Create(d *document.Document, g Grant) (*joinpb.Token, error) {
 	now := t.now()
 	admits := document.Admits
 	if g.Rejoin {
@@ -153,7 +153,7 @@ func (t *Tokens) Create(d *document.Document, g Grant) (*pb.Token, error) {
 			"use a shorter --ttl, such as 15m")
 	}
 	authority := d.Authority()
-	out := &pb.Token{
+	out := &joinpb.Token{
 		Federation: string(d.Federation), Cluster: string(g.Cluster), Authority: string(authority.Name),
 		Term: d.Version.Term, Seq: d.Version.Seq, Id: random(idLen), Secret: random(keyLen),
 		ExpiresUnix: now.Add(g.Life).Unix(), Namespaces: g.Namespaces, Rejoin: g.Rejoin, Rotate: g.Rejoin && g.Rotate,
@@ -163,7 +163,7 @@ func (t *Tokens) Create(d *document.Document, g Grant) (*pb.Token, error) {
 		out.Gateways = append(out.Gateways, gw.String())
 	}
 	for _, r := range d.Roots {
-		if r.State != docpb.Root_TAINTED { // nothing new may rest on it
+		if r.State != documentpb.Root_TAINTED { // nothing new may rest on it
 			out.RootPins = append(out.RootPins, r.ID[:])
 		}
 	}
@@ -324,7 +324,7 @@ type proven struct {
 
 // prove checks a request against its token: what is the same whether the token is unknown, expired, revoked or the MAC
 // wrong is the same in time as well.
-func (t *Tokens) prove(exporter []byte, r *pb.AdmitRequest) (*proven, error) {
+func (t *Tokens) prove(exporter []byte, r *joinpb.AdmitRequest) (*proven, error) {
 	id := hex.EncodeToString(r.TokenId)
 	t.mu.Lock()
 	found, ok := t.records[id]

@@ -10,10 +10,10 @@ import (
 
 	"isthmus.dev/isthmus/federation/audit"
 	"isthmus.dev/isthmus/federation/document"
-	"isthmus.dev/isthmus/internal/crosscert"
-	"isthmus.dev/isthmus/internal/rootkey"
 	"isthmus.dev/isthmus/mesh"
 	"isthmus.dev/isthmus/trust/ca"
+	"isthmus.dev/isthmus/trust/crosscert"
+	"isthmus.dev/isthmus/trust/rootkey"
 )
 
 // crossAction is the audit action of a change of cross-certificates. Its object is a root, or "all" for a removal.

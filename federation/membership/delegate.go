@@ -5,7 +5,7 @@ import (
 	"crypto/x509"
 	"time"
 
-	docpb "isthmus.dev/isthmus/api/document"
+	"isthmus.dev/isthmus/api/peer/documentpb"
 	"isthmus.dev/isthmus/mesh"
 	"isthmus.dev/isthmus/trust/ca"
 )
@@ -70,7 +70,7 @@ func (m *Membership) Delegation() *Delegation {
 	}
 	out := &Delegation{Issuer: s.issuer, Roots: d.Trusted()}
 	for _, r := range d.Roots {
-		if r.State == docpb.Root_TAINTED {
+		if r.State == documentpb.Root_TAINTED {
 			out.Tainted = append(out.Tainted, r.Certificate)
 		}
 	}

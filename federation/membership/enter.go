@@ -10,7 +10,7 @@ import (
 	"net"
 	"time"
 
-	docpb "isthmus.dev/isthmus/api/document"
+	"isthmus.dev/isthmus/api/peer/documentpb"
 	"isthmus.dev/isthmus/federation/document"
 	"isthmus.dev/isthmus/federation/join"
 	"isthmus.dev/isthmus/internal/hint"
@@ -165,7 +165,7 @@ func newRoot(f mesh.FederationName, key crypto.Signer, now time.Time) (*ca.Issue
 	if err != nil {
 		return nil, nil, err
 	}
-	root, err := document.NewRoot(issuer.Certificate, docpb.Root_ACTIVE)
+	root, err := document.NewRoot(issuer.Certificate, documentpb.Root_ACTIVE)
 	return issuer, &document.Key{Root: root, Signer: key}, err
 }
 

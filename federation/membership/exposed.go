@@ -8,9 +8,9 @@ import (
 	"isthmus.dev/isthmus/federation/audit"
 	"isthmus.dev/isthmus/federation/document"
 	"isthmus.dev/isthmus/internal/hint"
-	"isthmus.dev/isthmus/internal/rootkey"
 	"isthmus.dev/isthmus/mesh"
 	"isthmus.dev/isthmus/trust/ca"
+	"isthmus.dev/isthmus/trust/rootkey"
 )
 
 // inheritedRootFile has the ID of the next root CA, whose key came with a transfer, followed by the name of the cluster

@@ -12,13 +12,13 @@ import (
 	"isthmus.dev/isthmus/federation/audit"
 	"isthmus.dev/isthmus/federation/document"
 	"isthmus.dev/isthmus/internal/hint"
-	"isthmus.dev/isthmus/internal/tunnels"
 	"isthmus.dev/isthmus/mesh"
+	"isthmus.dev/isthmus/mesh/tunnels"
 	"isthmus.dev/isthmus/trust/ca"
 )
 
 // checkGateways rejects gateways that would make other clusters dial their own host or link. Each cluster checks the
-// addresses of a DNS name when it resolves the name (federation/resolve).
+// addresses of a DNS name when it resolves the name (federation/gateways/resolve).
 func checkGateways(c mesh.ClusterName, gateways []mesh.Gateway, allowLoopback bool) error {
 	for _, g := range gateways {
 		switch {

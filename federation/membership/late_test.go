@@ -5,7 +5,7 @@ import (
 	"testing"
 	"time"
 
-	"isthmus.dev/isthmus/federation/catchup"
+	"isthmus.dev/isthmus/federation/authority/catchup"
 	"isthmus.dev/isthmus/mesh"
 	"isthmus.dev/isthmus/trust/ca"
 	"isthmus.dev/isthmus/trust/rotation"

@@ -1,8 +1,8 @@
 package membership
 
 import (
-	"isthmus.dev/isthmus/internal/limits"
-	"isthmus.dev/isthmus/internal/rootkey"
+	"isthmus.dev/isthmus/mesh/limits"
+	"isthmus.dev/isthmus/trust/rootkey"
 )
 
 // ProbeRootKeys makes a test signature with each root CA key of the authority. It returns nothing on other members.

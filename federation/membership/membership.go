@@ -27,10 +27,10 @@ import (
 	"isthmus.dev/isthmus/federation/roster"
 	"isthmus.dev/isthmus/internal/bell"
 	"isthmus.dev/isthmus/internal/hint"
-	"isthmus.dev/isthmus/internal/rootkey"
 	"isthmus.dev/isthmus/mesh"
 	"isthmus.dev/isthmus/trust/anchor"
 	"isthmus.dev/isthmus/trust/ca"
+	"isthmus.dev/isthmus/trust/rootkey"
 	"isthmus.dev/isthmus/trust/store"
 )
 

@@ -24,8 +24,8 @@ import (
 	"google.golang.org/grpc/credentials/insecure"
 	"google.golang.org/grpc/status"
 
-	pb "isthmus.dev/isthmus/api/join"
-	"isthmus.dev/isthmus/api/rpc/joinrpc"
+	"isthmus.dev/isthmus/api/peer/joinpb"
+	"isthmus.dev/isthmus/api/rpc/peerrpc"
 	"isthmus.dev/isthmus/federation/document"
 	"isthmus.dev/isthmus/federation/join"
 	"isthmus.dev/isthmus/federation/membership"
@@ -76,8 +76,8 @@ func (f *federation) serve() {
 	ts, err := tunnel.NewServer(tunnel.Config{Trust: m.Trust, Verifier: m.Verifier, JoinCertificate: m.JoinCertificate, Certificate: certificate(m)})
 	must(f.t, err)
 	joins, members := grpc.NewServer(grpc.Creds(tunnel.Credentials())), grpc.NewServer(grpc.Creds(tunnel.Credentials()))
-	joinrpc.RegisterJoinServer(joins, join.NewServer(join.ServerConfig{Tokens: m.Tokens(), Admitter: m.Admitter}))
-	joinrpc.RegisterMembershipServer(members, join.NewMemberService(join.MemberServiceConfig{Verifier: m.Verifier, Trust: m.Trust, Registrar: m.Registrar}))
+	peerrpc.RegisterJoinServer(joins, join.NewServer(join.ServerConfig{Tokens: m.Tokens(), Admitter: m.Admitter}))
+	peerrpc.RegisterMembershipServer(members, join.NewMemberService(join.MemberServiceConfig{Verifier: m.Verifier, Trust: m.Trust, Registrar: m.Registrar}))
 	ctx, cancel := context.WithCancel(context.Background())
 	var wg sync.WaitGroup
 	wg.Go(func() { ts.Serve(ctx, l) })
@@ -106,7 +106,7 @@ func (f *federation) join(cluster mesh.ClusterName, dir string) *membership.Memb
 }
 
 // client is a connection of a member to the authority's services.
-func (f *federation) client(m *membership.Membership) joinrpc.MembershipClient {
+func (f *federation) client(m *membership.Membership) peerrpc.MembershipClient {
 	f.t.Helper()
 	d := &tunnel.Dialer{Trust: m.Trust, Verifier: m.Verifier, Certificate: certificate(m),
 		Connect: func(ctx context.Context, _ netip.AddrPort) (net.Conn, error) { return f.dial(ctx, "") }}
@@ -116,7 +116,7 @@ func (f *federation) client(m *membership.Membership) joinrpc.MembershipClient {
 		}))
 	must(f.t, err)
 	f.t.Cleanup(func() { conn.Close() })
-	return joinrpc.NewMembershipClient(conn)
+	return peerrpc.NewMembershipClient(conn)
 }
 
 func TestLife(t *testing.T) {
@@ -173,7 +173,7 @@ func TestLife(t *testing.T) {
 	}
 	client, foretold := f.client(west), west.BurntIfLeft()
 	until, err := west.Leave(t.Context(), func(ctx context.Context) (time.Time, error) {
-		answer, err := client.Leave(ctx, &pb.LeaveRequest{})
+		answer, err := client.Leave(ctx, &joinpb.LeaveRequest{})
 		return time.Unix(answer.GetBurntUntilUnix(), 0), err
 	}, false)
 	must(t, err)
@@ -190,7 +190,7 @@ func TestLife(t *testing.T) {
 		t.Error("east still has west")
 	}
 	// The connection that is still open no longer speaks for a member.
-	if _, err := client.Leave(t.Context(), &pb.LeaveRequest{}); status.Code(err) != codes.Unauthenticated {
+	if _, err := client.Leave(t.Context(), &joinpb.LeaveRequest{}); status.Code(err) != codes.Unauthenticated {
 		t.Errorf("a former member was heard: %v", err)
 	}
 	if _, _, err := f.east.CreateToken(join.Grant{Cluster: "west"}); !errors.Is(err, document.ErrBurnt) {
@@ -221,7 +221,7 @@ func TestRenew(t *testing.T) {
 	asked := 0
 	ask := func(ctx context.Context, csr []byte) ([][]byte, error) {
 		asked++
-		r, err := client.Renew(ctx, &pb.RenewRequest{Csr: csr})
+		r, err := client.Renew(ctx, &joinpb.RenewRequest{Csr: csr})
 		return r.GetChain(), err
 	}
 	seq := f.east.Trust().Seq
@@ -254,7 +254,7 @@ func TestRenew(t *testing.T) {
 	if got := f.open(dir).Issuer().Certificate; !got.Equal(renewed) {
 		t.Error("the renewed intermediate is not on disk")
 	}
-	if _, err := client.Renew(t.Context(), &pb.RenewRequest{Csr: []byte("x")}); status.Code(err) != codes.InvalidArgument {
+	if _, err := client.Renew(t.Context(), &joinpb.RenewRequest{Csr: []byte("x")}); status.Code(err) != codes.InvalidArgument {
 		t.Errorf("junk as a request: %v", err)
 	}
 }
@@ -268,7 +268,7 @@ func TestMove(t *testing.T) {
 		return fmt.Sprint(m.Gateways)
 	}
 	move := func(to ...string) error {
-		_, err := client.Move(t.Context(), &pb.MoveRequest{Gateways: to})
+		_, err := client.Move(t.Context(), &joinpb.MoveRequest{Gateways: to})
 		return err
 	}
 	for _, wrong := range [][]string{nil, {"gateway:443"}, {"0.0.0.0:1"}} {
@@ -304,7 +304,7 @@ func TestRenewalsAreBounded(t *testing.T) {
 	renew := func(m *membership.Membership, key crypto.Signer) error {
 		csr, err := ca.RequestFor(key)
 		must(t, err)
-		_, err = f.client(m).Renew(t.Context(), &pb.RenewRequest{Csr: csr})
+		_, err = f.client(m).Renew(t.Context(), &joinpb.RenewRequest{Csr: csr})
 		return err
 	}
 	if err := renew(west, key); status.Code(err) != codes.FailedPrecondition || !strings.Contains(err.Error(), "a different key") {

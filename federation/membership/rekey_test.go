@@ -10,7 +10,7 @@ import (
 	"testing"
 	"time"
 
-	"isthmus.dev/isthmus/federation/catchup"
+	"isthmus.dev/isthmus/federation/authority/catchup"
 	"isthmus.dev/isthmus/federation/join"
 	"isthmus.dev/isthmus/federation/membership"
 	"isthmus.dev/isthmus/internal/hint"

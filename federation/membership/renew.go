@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"isthmus.dev/isthmus/internal/backoff"
-	"isthmus.dev/isthmus/internal/soakbuild"
+	"isthmus.dev/isthmus/internal/version"
 	"isthmus.dev/isthmus/mesh"
 	"isthmus.dev/isthmus/trust/ca"
 )
@@ -75,8 +75,8 @@ func (m *Membership) Run(ctx context.Context, ask func(ctx context.Context, csr 
 
 // renewalDue is when an intermediate is renewed. The jitter comes from its random serial number, so a restart keeps it.
 func renewalDue(c *x509.Certificate) time.Time {
-	if soakbuild.Enabled() {
-		return c.NotAfter.Add(-2 * soakbuild.Period(0))
+	if version.IsSoak() {
+		return c.NotAfter.Add(-2 * version.SoakPeriod(0))
 	}
 	jitter := new(big.Int).Mod(c.SerialNumber, big.NewInt(int64(renewJitter)))
 	return c.NotBefore.Add(ca.Backdate + ca.IntermediateRenewAfter - time.Duration(jitter.Int64()))

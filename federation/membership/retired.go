@@ -9,10 +9,10 @@ import (
 	"time"
 
 	"isthmus.dev/isthmus/federation/document"
-	"isthmus.dev/isthmus/internal/health"
-	"isthmus.dev/isthmus/internal/rootkey"
-	"isthmus.dev/isthmus/internal/several"
+	"isthmus.dev/isthmus/internal/hint"
 	"isthmus.dev/isthmus/mesh"
+	"isthmus.dev/isthmus/mesh/health"
+	"isthmus.dev/isthmus/trust/rootkey"
 )
 
 const (
@@ -103,7 +103,7 @@ func (m *Membership) checkRetiredKeys() []health.Check {
 	}
 	slices.Sort(signing)
 	return []health.Check{{
-		ID: "retired-root-key", Status: health.Warn, Message: "keys of retired root CAs can still sign: " + several.Of(signing, 3),
+		ID: "retired-root-key", Status: health.Warn, Message: "keys of retired root CAs can still sign: " + hint.Several(signing, 3),
 		Hint: "disable them in the key store, and revoke any certificates that a corporate CA issued for them (docs/operations/root-key.md)",
 	}}
 }

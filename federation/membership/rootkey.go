@@ -8,11 +8,11 @@ import (
 	"time"
 
 	"isthmus.dev/isthmus/federation/document"
-	"isthmus.dev/isthmus/internal/health"
 	"isthmus.dev/isthmus/internal/hint"
-	"isthmus.dev/isthmus/internal/rootkey"
 	"isthmus.dev/isthmus/mesh"
+	"isthmus.dev/isthmus/mesh/health"
 	"isthmus.dev/isthmus/trust/ca"
+	"isthmus.dev/isthmus/trust/rootkey"
 )
 
 // A root CA key may be in Vault or an HSM. Signing with it can then fail or take seconds, with m.mu held. So nothing that

@@ -14,9 +14,9 @@ import (
 	"testing"
 
 	"isthmus.dev/isthmus/federation/membership"
-	"isthmus.dev/isthmus/internal/rootkey"
 	"isthmus.dev/isthmus/mesh"
 	"isthmus.dev/isthmus/trust/ca"
+	"isthmus.dev/isthmus/trust/rootkey"
 	"isthmus.dev/isthmus/trust/rotation"
 	"isthmus.dev/isthmus/trust/store"
 )

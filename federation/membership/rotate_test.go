@@ -12,7 +12,7 @@ import (
 	"testing"
 	"time"
 
-	pb "isthmus.dev/isthmus/api/join"
+	"isthmus.dev/isthmus/api/peer/joinpb"
 	"isthmus.dev/isthmus/federation/document"
 	"isthmus.dev/isthmus/federation/join"
 	"isthmus.dev/isthmus/federation/membership"
@@ -35,7 +35,7 @@ func (f *federation) follow(m *membership.Membership) {
 func (f *federation) renew(m *membership.Membership) {
 	f.t.Helper()
 	must(f.t, m.RenewNow(f.t.Context(), func(ctx context.Context, csr []byte) ([][]byte, error) {
-		r, err := f.client(m).Renew(ctx, &pb.RenewRequest{Csr: csr})
+		r, err := f.client(m).Renew(ctx, &joinpb.RenewRequest{Csr: csr})
 		return r.GetChain(), err
 	}))
 }

@@ -12,12 +12,12 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
+	"isthmus.dev/isthmus/api/rpc/peerrpc"
 	"isthmus.dev/isthmus/federation/audit"
+	"isthmus.dev/isthmus/federation/authority/transfer"
 	"isthmus.dev/isthmus/federation/document"
-	"isthmus.dev/isthmus/federation/internal/transfer"
 	"isthmus.dev/isthmus/internal/backoff"
 	"isthmus.dev/isthmus/internal/hint"
-	"isthmus.dev/isthmus/internal/rpc/transfersync"
 	"isthmus.dev/isthmus/mesh"
 	"isthmus.dev/isthmus/trust/ca"
 	"isthmus.dev/isthmus/trust/store"
@@ -47,7 +47,7 @@ func (m *Membership) undecided() bool {
 	return in != nil && in.first != nil && d != nil && bytes.Equal(in.first.PrevHash, d.Hash[:])
 }
 
-func (m transferring) Prepare(from mesh.ClusterName, dryRun bool) (*transfersync.PrepareTransferResponse, error) {
+func (m transferring) Prepare(from mesh.ClusterName, dryRun bool) (*peerrpc.PrepareTransferResponse, error) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	switch d := m.roster.Current(); {
@@ -60,18 +60,18 @@ func (m transferring) Prepare(from mesh.ClusterName, dryRun bool) (*transfersync
 	case m.undecided():
 		return nil, errors.New("it cannot store the outcome of an earlier transfer")
 	case dryRun:
-		return &transfersync.PrepareTransferResponse{KeepsTunnels: true}, nil // until: 10, for an authority of 0.8.0
+		return &peerrpc.PrepareTransferResponse{KeepsTunnels: true}, nil // until: 10, for an authority of 0.8.0
 	}
 	var id [idLength / 2]byte
 	_, _ = rand.Read(id[:]) // never fails
 	in := &incoming{from: from, id: hex.EncodeToString(id[:]), passphrase: store.NewPassphrase().Text}
 	m.transfers.in = in
 	// until: 10, KeepsTunnels for an authority of 0.8.0
-	return &transfersync.PrepareTransferResponse{Id: in.id, Passphrase: in.passphrase, KeepsTunnels: true}, nil
+	return &peerrpc.PrepareTransferResponse{Id: in.id, Passphrase: in.passphrase, KeepsTunnels: true}, nil
 }
 
 func (m transferring) Finish(ctx context.Context, from mesh.ClusterName,
-	r *transfersync.FinishTransferRequest) (*transfersync.FinishTransferResponse, error) {
+	r *peerrpc.FinishTransferRequest) (*peerrpc.FinishTransferResponse, error) {
 	m.mu.Lock()
 	in := m.transfers.in
 	m.mu.Unlock()
@@ -103,16 +103,16 @@ func (m transferring) Finish(ctx context.Context, from mesh.ClusterName,
 	}
 	if after := m.roster.ChainAfter(document.Version{Term: r.GetTerm(), Seq: r.GetSeq()}, 0); len(after) > 0 {
 		signed, err := proto.Marshal(after[0])
-		return &transfersync.FinishTransferResponse{Document: signed}, err
+		return &peerrpc.FinishTransferResponse{Document: signed}, err
 	}
 	if refusal == nil {
 		refusal = ErrMoved
 	}
-	return &transfersync.FinishTransferResponse{Reason: refusal.Error(), Hint: hint.Of(refusal)}, nil
+	return &peerrpc.FinishTransferResponse{Reason: refusal.Error(), Hint: hint.Of(refusal)}, nil
 }
 
 // lags returns an error unless this cluster has exactly the authority's last document and audit entry.
-func (m transferring) lags(h *transfersync.Handover) error {
+func (m transferring) lags(h *peerrpc.Handover) error {
 	const fix = "check that it is connected to the authority: isthmus cluster list"
 	if d := m.roster.Current(); d == nil || !bytes.Equal(d.Hash[:], h.GetDocumentHash()) {
 		return hint.Wrap(errors.New("it has not received the latest federation document"), fix)
@@ -127,7 +127,7 @@ func (m transferring) lags(h *transfersync.Handover) error {
 
 // takeOver stores what the authority handed over, and signs the first document of the new term. That signature is the
 // proof that this cluster can use the root CA key. After an error nothing of it remains. Callers hold m.mu.
-func (m transferring) takeOver(in *incoming, h *transfersync.Handover) (_ *document.Sealed, err error) {
+func (m transferring) takeOver(in *incoming, h *peerrpc.Handover) (_ *document.Sealed, err error) {
 	at := m.roster.Current()
 	if err := m.lags(h); err != nil {
 		return nil, err
@@ -170,7 +170,7 @@ func (m transferring) takeOver(in *incoming, h *transfersync.Handover) (_ *docum
 
 // adoptBackup stores what the former authority knew about backups: the newest one, the next root CA in it, and whether the
 // user has none. Callers hold m.mu.
-func (m transferring) adoptBackup(h *transfersync.Handover, at *document.Sealed, roots []*ca.Issuer) error {
+func (m transferring) adoptBackup(h *peerrpc.Handover, at *document.Sealed, roots []*ca.Issuer) error {
 	if err := errors.Join(m.dropBackup(), m.clearUnclaimed()); err != nil {
 		return err
 	}

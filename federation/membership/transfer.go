@@ -8,11 +8,11 @@ import (
 	"io/fs"
 	"sync/atomic"
 
+	"isthmus.dev/isthmus/api/rpc/peerrpc"
 	"isthmus.dev/isthmus/federation/audit"
+	"isthmus.dev/isthmus/federation/authority/transfer"
 	"isthmus.dev/isthmus/federation/document"
-	"isthmus.dev/isthmus/federation/internal/transfer"
 	"isthmus.dev/isthmus/internal/hint"
-	"isthmus.dev/isthmus/internal/rpc/transfersync"
 	"isthmus.dev/isthmus/mesh"
 	"isthmus.dev/isthmus/trust/rotation"
 	"isthmus.dev/isthmus/trust/store"
@@ -126,7 +126,7 @@ func (m transferring) Check(to mesh.ClusterName) error {
 }
 
 func (m transferring) Begin(user audit.User, to mesh.ClusterName,
-	prepared *transfersync.PrepareTransferResponse) (*transfersync.FinishTransferRequest, error) {
+	prepared *peerrpc.PrepareTransferResponse) (*peerrpc.FinishTransferRequest, error) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if err := m.Check(to); err != nil {
@@ -155,13 +155,13 @@ func (m transferring) Begin(user audit.User, to mesh.ClusterName,
 	head := m.notes().Audit
 	handover.AuditSeq, handover.AuditHash = head.Seq, head.Hash[:]
 	m.log.Info("transferring the authority", "peer", to)
-	return &transfersync.FinishTransferRequest{Id: out.ID, Term: out.Term, Seq: out.Seq, Handover: handover}, nil
+	return &peerrpc.FinishTransferRequest{Id: out.ID, Term: out.Term, Seq: out.Seq, Handover: handover}, nil
 }
 
 // pack collects what only the authority stores. The keys travel as a recovery file, whatever kind of key they are.
-func (m transferring) pack(d *document.Sealed, passphrase string) (*transfersync.Handover, error) {
+func (m transferring) pack(d *document.Sealed, passphrase string) (*peerrpc.Handover, error) {
 	a := &Authority{m: m.Membership}
-	out := &transfersync.Handover{DocumentHash: d.Hash[:], Recovery: m.sealed.Load().file, Unclaimed: m.lacks()}
+	out := &peerrpc.Handover{DocumentHash: d.Hash[:], Recovery: m.sealed.Load().file, Unclaimed: m.lacks()}
 	roots := a.held(d)
 	// The newest backup stays usable after the next rotation only if that leads to the root CA in it.
 	key, err := a.prepared(false)
@@ -188,15 +188,15 @@ func (m transferring) pack(d *document.Sealed, passphrase string) (*transfersync
 	return out, err
 }
 
-func (m transferring) Pending() (mesh.ClusterName, *transfersync.FinishTransferRequest) {
+func (m transferring) Pending() (mesh.ClusterName, *peerrpc.FinishTransferRequest) {
 	out := m.transfers.out.Load()
 	if out == nil {
 		return "", nil
 	}
-	return out.To, &transfersync.FinishTransferRequest{Id: out.ID, Term: out.Term, Seq: out.Seq}
+	return out.To, &peerrpc.FinishTransferRequest{Id: out.ID, Term: out.Term, Seq: out.Seq}
 }
 
-func (m transferring) Settle(id string, outcome *transfersync.FinishTransferResponse) error {
+func (m transferring) Settle(id string, outcome *peerrpc.FinishTransferResponse) error {
 	if len(outcome.GetDocument()) > 0 {
 		signed, err := document.Unmarshal(outcome.GetDocument())
 		if err != nil {

@@ -6,7 +6,7 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
-	pb "isthmus.dev/isthmus/api/observe"
+	"isthmus.dev/isthmus/api/peer/observepb"
 	"isthmus.dev/isthmus/mesh"
 	"isthmus.dev/isthmus/mesh/traffic"
 )
@@ -64,7 +64,7 @@ func (t *Tally) clientsBefore(end, last int64) (out []clientCount) {
 
 // visibleClients returns the busiest clients that a viewer may see and that fit. It omits the viewer's own workloads,
 // whose proxies report to the viewer.
-func (m *Moment) visibleClients(viewer mesh.ClusterName, served []int, seen []byte) (out []*pb.Client) {
+func (m *Moment) visibleClients(viewer mesh.ClusterName, served []int, seen []byte) (out []*observepb.Client) {
 	if !slices.Contains(seen, byte(named)) {
 		return nil
 	}
@@ -84,7 +84,7 @@ func (m *Moment) visibleClients(viewer mesh.ClusterName, served []int, seen []by
 		if !shown || c.source.Cluster == viewer {
 			continue
 		}
-		client := &pb.Client{
+		client := &observepb.Client{
 			Service: uint32(place), Cluster: string(c.source.Cluster), Namespace: c.source.Namespace, Workload: c.source.Workload,
 			App: c.source.App, Calls: c.calls, Failed: c.failed, Fresh: m.fresh(c.begun), Open: c.open,
 		}
@@ -98,8 +98,8 @@ func (m *Moment) visibleClients(viewer mesh.ClusterName, served []int, seen []by
 }
 
 // clientsByPlace groups a summary's clients by the place of their service.
-func (r *reading) clientsByPlace(d *pb.Digest) map[int][]*pb.Client {
-	out := map[int][]*pb.Client{}
+func (r *reading) clientsByPlace(d *observepb.Digest) map[int][]*observepb.Client {
+	out := map[int][]*observepb.Client{}
 	for _, c := range d.Clients[:min(len(d.Clients), maxClients)] {
 		if mesh.ClusterName(c.Cluster) != r.peer.Self {
 			out[int(c.Service)] = append(out[int(c.Service)], c)
@@ -110,7 +110,7 @@ func (r *reading) clientsByPlace(d *pb.Digest) map[int][]*pb.Client {
 
 // client appends the rows of a client's calls since the last summary, and subtracts them from succeeded and failed, the new
 // calls of its cluster; likewise open. Naming clients therefore never changes a service's or a cluster's totals.
-func (r *reading) client(rows []Row, s traffic.Series, service mesh.ServiceName, c *pb.Client, number uint64,
+func (r *reading) client(rows []Row, s traffic.Series, service mesh.ServiceName, c *observepb.Client, number uint64,
 	succeeded, failed, open *uint64) []Row {
 	s.Source.Namespace, s.Source.Workload, s.Source.App = c.Namespace, c.Workload, c.App
 	key := clientKey{service, s.Protocol, s.Source}

@@ -5,7 +5,7 @@ import (
 	"testing"
 	"time"
 
-	pb "isthmus.dev/isthmus/api/observe"
+	"isthmus.dev/isthmus/api/peer/observepb"
 	"isthmus.dev/isthmus/mesh"
 	"isthmus.dev/isthmus/mesh/traffic"
 )
@@ -79,7 +79,7 @@ func TestReportedClientsCannotChangeTotals(t *testing.T) {
 	calledBy(tally, start, "north", "web", 200, 5)
 	calledBy(tally, start, "east", "web", 200, 3)
 	response := digest(e, tally, start, "east")
-	response.Own = encode(&pb.Digest{Clients: []*pb.Client{
+	response.Own = encode(&observepb.Digest{Clients: []*observepb.Client{
 		{Cluster: "north", Workload: "a\nb", Calls: 1, Fresh: 1},
 		{Cluster: "north", Workload: "web", App: "web", Service: 9, Calls: 1, Fresh: 1},
 		{Cluster: "east", Workload: "forged", App: "forged", Calls: 1, Fresh: 1},

@@ -7,9 +7,9 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
-	pb "isthmus.dev/isthmus/api/observe"
-	"isthmus.dev/isthmus/internal/denial"
+	"isthmus.dev/isthmus/api/peer/observepb"
 	"isthmus.dev/isthmus/mesh"
+	"isthmus.dev/isthmus/mesh/denial"
 	"isthmus.dev/isthmus/mesh/traffic"
 )
 
@@ -72,7 +72,7 @@ func (m *Moment) visibleDenials(viewer mesh.ClusterName, served []int, seen []by
 }
 
 // denials returns a viewer's denials as they are sent: the most frequent ones that fit.
-func (m *Moment) denials(viewer mesh.ClusterName, served []int, seen []byte) (out []*pb.Denial) {
+func (m *Moment) denials(viewer mesh.ClusterName, served []int, seen []byte) (out []*observepb.Denial) {
 	if len(m.denied) == 0 {
 		return nil
 	}
@@ -84,7 +84,7 @@ func (m *Moment) denials(viewer mesh.ClusterName, served []int, seen []byte) (ou
 	busiest := func(a, b deniedKey) int { return cmp.Compare(counts[b].minute, counts[a].minute) }
 	for _, key := range slices.SortedFunc(maps.Keys(counts), busiest) {
 		from := key.source
-		d := &pb.Denial{
+		d := &observepb.Denial{
 			Service: uint32(places[key.service]), Protocol: protocols[key.protocol], Reason: string(key.cause.Reason), Policy: key.cause.Policy,
 			Cluster: string(from.Cluster), Namespace: from.Namespace, Workload: from.Workload, App: from.App, Principal: from.Principal,
 			Number: counts[key].total, Fresh: m.fresh(counts[key].begun),
@@ -99,7 +99,7 @@ func (m *Moment) denials(viewer mesh.ClusterName, served []int, seen []byte) (ou
 
 // denials makes rows of the denials since the last summary, and returns their totals. hosts are those of the summary's
 // services, by place.
-func (r *reading) denials(d *pb.Digest, hosts []mesh.Host) map[traffic.Series]uint64 {
+func (r *reading) denials(d *observepb.Digest, hosts []mesh.Host) map[traffic.Series]uint64 {
 	if len(d.Denials) == 0 {
 		return nil
 	}
@@ -128,7 +128,7 @@ func (r *reading) denials(d *pb.Digest, hosts []mesh.Host) map[traffic.Series]ui
 	return totals
 }
 
-func (r *reading) deniedSeries(d *pb.Denial, hosts []mesh.Host) (s traffic.Series, ok bool) {
+func (r *reading) deniedSeries(d *observepb.Denial, hosts []mesh.Host) (s traffic.Series, ok bool) {
 	if int64(d.Service) >= int64(len(hosts)) {
 		return s, false
 	}

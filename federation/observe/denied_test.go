@@ -6,9 +6,9 @@ import (
 	"testing"
 	"time"
 
-	pb "isthmus.dev/isthmus/api/observe"
-	"isthmus.dev/isthmus/internal/denial"
+	"isthmus.dev/isthmus/api/peer/observepb"
 	"isthmus.dev/isthmus/mesh"
+	"isthmus.dev/isthmus/mesh/denial"
 	"isthmus.dev/isthmus/mesh/traffic"
 )
 
@@ -63,7 +63,7 @@ func TestInvalidDenialsAreDropped(t *testing.T) {
 	called(tally, start, "east", "reviews", 200, 1)
 	read(t, r, start, digest(e, tally, start, "east"), peerOf(e, "east"))
 	response := digest(e, tally, start, "east")
-	response.Own = encode(&pb.Digest{Denials: []*pb.Denial{
+	response.Own = encode(&observepb.Digest{Denials: []*observepb.Denial{
 		{Reason: "jwt", Service: 9, Number: 1, Fresh: 1},
 		{Reason: "jwt", Policy: "<b>", Number: 1, Fresh: 1},
 		{Reason: "jwt", Cluster: "east", Workload: "a\nb", Number: 1, Fresh: 1},

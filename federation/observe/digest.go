@@ -7,7 +7,7 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
-	pb "isthmus.dev/isthmus/api/observe"
+	"isthmus.dev/isthmus/api/peer/observepb"
 	"isthmus.dev/isthmus/mesh"
 	"isthmus.dev/isthmus/mesh/traffic"
 )
@@ -16,8 +16,8 @@ import (
 const MaxBytes = 256 << 10
 
 // protocols as they travel.
-var protocols = map[mesh.Protocol]pb.Protocol{
-	mesh.HTTP: pb.Protocol_PROTOCOL_UNSPECIFIED, mesh.GRPC: pb.Protocol_PROTOCOL_GRPC, mesh.TCP: pb.Protocol_PROTOCOL_TCP,
+var protocols = map[mesh.Protocol]observepb.Protocol{
+	mesh.HTTP: observepb.Protocol_PROTOCOL_UNSPECIFIED, mesh.GRPC: observepb.Protocol_PROTOCOL_GRPC, mesh.TCP: observepb.Protocol_PROTOCOL_TCP,
 }
 
 // Moment is what all digests of one moment have in common.
@@ -44,7 +44,7 @@ type shared struct {
 
 // For is the digest for one viewer, and how long it would be if nothing had been left out for want of room. What the viewer may
 // not see is not in it.
-func (m *Moment) For(viewer mesh.ClusterName) (digest *pb.ObserveResponse, whole int) {
+func (m *Moment) For(viewer mesh.ClusterName) (digest *observepb.ObserveResponse, whole int) {
 	m = m.narrow(viewer)
 	seen := make([]byte, len(m.Served))
 	for i := range m.Served {
@@ -58,7 +58,7 @@ func (m *Moment) For(viewer mesh.ClusterName) (digest *pb.ObserveResponse, whole
 		}
 		m.made[string(seen)] = common
 	}
-	own, d := &pb.Caller{}, &pb.Digest{}
+	own, d := &observepb.Caller{}, &observepb.Digest{}
 	for place, i := range common.served {
 		of := m.Served[i].Callers
 		at, called := slices.BinarySearchFunc(of, viewer, func(c Called, v mesh.ClusterName) int { return cmp.Compare(c.Cluster, v) })
@@ -68,7 +68,7 @@ func (m *Moment) For(viewer mesh.ClusterName) (digest *pb.ObserveResponse, whole
 	}
 	if len(own.Services) > 0 {
 		trim(own)
-		d.Callers = []*pb.Caller{own}
+		d.Callers = []*observepb.Caller{own}
 	}
 	d.Denials = m.denials(viewer, common.served, seen)
 	d.Clients = m.visibleClients(viewer, common.served, seen)
@@ -77,12 +77,12 @@ func (m *Moment) For(viewer mesh.ClusterName) (digest *pb.ObserveResponse, whole
 	if d.Used = used; left > 0 {
 		d.Rest = uint32(common.rest + left) // in the place of the common one
 	}
-	out := &pb.ObserveResponse{Digest: common.encoded, Own: encode(d)}
+	out := &observepb.ObserveResponse{Digest: common.encoded, Own: encode(d)}
 	return out, common.whole + len(out.Own) + cut
 }
 
 // add adds what a caller has called of the service in that place of the digest.
-func (m *Moment) add(to *pb.Caller, place int, c Called) {
+func (m *Moment) add(to *observepb.Caller, place int, c Called) {
 	to.Services, to.Calls, to.Failed = append(to.Services, uint32(place)), append(to.Calls, c.Calls), append(to.Failed, c.Failed)
 	to.Fresh = append(to.Fresh, m.fresh(c.Begun))
 	to.Open, to.Sent, to.Received = append(to.Open, c.open), append(to.Sent, c.sent), append(to.Received, c.received)
@@ -98,7 +98,7 @@ func (m *Moment) fresh(begun uint64) uint32 {
 	return 0
 }
 
-func trim(c *pb.Caller) {
+func trim(c *observepb.Caller) {
 	c.Fresh, c.Open, c.Sent, c.Received = trimmed(c.Fresh), trimmed(c.Open), trimmed(c.Sent), trimmed(c.Received)
 }
 
@@ -120,7 +120,7 @@ func encode(m proto.Message) []byte {
 
 // encode makes the digest of those who see so much of each service.
 func (m *Moment) encode(seen []byte) *shared {
-	services := make([]*pb.Service, len(seen))
+	services := make([]*observepb.Service, len(seen))
 	var shown []int
 	for i := range seen {
 		if sight(seen[i]) != hidden {
@@ -142,12 +142,12 @@ func (m *Moment) encode(seen []byte) *shared {
 }
 
 // with is the digest with the services shown, of which so many more are not.
-func (m *Moment) with(services []*pb.Service, shown []int, seen []byte, rest int) []byte {
-	d := &pb.Digest{
+func (m *Moment) with(services []*observepb.Service, shown []int, seen []byte, rest int) []byte {
+	d := &observepb.Digest{
 		Incarnation: m.Incarnation, Number: m.Number, Numbering: m.Exporter.Catalogue.numbering,
 		AgoMs: uint32(m.Ago.Milliseconds()), Rest: uint32(rest),
 	}
-	callers, next := map[mesh.ClusterName]*pb.Caller{}, 0
+	callers, next := map[mesh.ClusterName]*observepb.Caller{}, 0
 	for place, i := range shown {
 		d.Services = append(d.Services, services[i])
 		if at, listed := m.Exporter.Catalogue.place(m.Served[i].Service); listed {
@@ -162,7 +162,7 @@ func (m *Moment) with(services []*pb.Service, shown []int, seen []byte, rest int
 		}
 		for _, c := range m.Served[i].Callers {
 			if callers[c.Cluster] == nil {
-				callers[c.Cluster] = &pb.Caller{Cluster: string(c.Cluster)}
+				callers[c.Cluster] = &observepb.Caller{Cluster: string(c.Cluster)}
 				d.Callers = append(d.Callers, callers[c.Cluster])
 			}
 			m.add(callers[c.Cluster], place, c)
@@ -175,8 +175,8 @@ func (m *Moment) with(services []*pb.Service, shown []int, seen []byte, rest int
 }
 
 // service is one as it travels, but for its place.
-func (m *Moment) service(s *Served) *pb.Service {
-	out := &pb.Service{
+func (m *Moment) service(s *Served) *observepb.Service {
+	out := &observepb.Service{
 		Protocol: protocols[s.Protocol], Fresh: m.fresh(s.Begun), Failed: s.Failed, Opened: s.Opened, Closed: s.Closed, Sent: s.Sent, Received: s.Received,
 		Open: s.open, Interrupted: s.interrupted, InterruptedAtGateway: s.atGateway,
 	}
@@ -191,7 +191,7 @@ func (m *Moment) service(s *Served) *pb.Service {
 const headSize, callSize = 64, 16
 
 // fit gives the busiest services that have room together.
-func (m *Moment) fit(services []*pb.Service, shown []int, seen []byte, room int) []int {
+func (m *Moment) fit(services []*observepb.Service, shown []int, seen []byte, room int) []int {
 	busy := slices.Clone(shown)
 	slices.SortStableFunc(busy, func(a, b int) int { return cmp.Compare(m.Served[b].Minute, m.Served[a].Minute) })
 	room -= headSize

@@ -8,7 +8,7 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
-	pb "isthmus.dev/isthmus/api/observe"
+	"isthmus.dev/isthmus/api/peer/observepb"
 	"isthmus.dev/isthmus/mesh"
 	"isthmus.dev/isthmus/mesh/traffic"
 )
@@ -57,7 +57,7 @@ func (t *Tally) recentFailures(at int64) (out []failureCount) {
 }
 
 // visibleFailures returns the most frequent failures that a viewer may see and that fit.
-func (m *Moment) visibleFailures(viewer mesh.ClusterName) (out []*pb.Failure) {
+func (m *Moment) visibleFailures(viewer mesh.ClusterName) (out []*observepb.Failure) {
 	if len(m.Exporter.Observers) == 0 {
 		return nil
 	}
@@ -81,8 +81,8 @@ func (m *Moment) visibleFailures(viewer mesh.ClusterName) (out []*pb.Failure) {
 
 // visibleFailure returns what a viewer may see of a failure, or nil. A client's failure needs a grant for the traces of the
 // client's namespace, which show the same calls. A server's failure needs a grant for its service.
-func (e *Exporter) visibleFailure(viewer mesh.ClusterName, c *failureCount) *pb.Failure {
-	f := &pb.Failure{
+func (e *Exporter) visibleFailure(viewer mesh.ClusterName, c *failureCount) *observepb.Failure {
+	f := &observepb.Failure{
 		Host: string(c.Service), Backend: string(c.Backend), Protocol: protocols[c.Protocol], Version: c.Destination.Version,
 		Code: uint32(c.Code), Grpc: c.GRPC, Flags: c.Flags, Number: c.minute,
 	}
@@ -114,7 +114,7 @@ func (e *Exporter) visibleFailure(viewer mesh.ClusterName, c *failureCount) *pb.
 }
 
 // failures reads a summary's failures. The peer is always at the end that counted them.
-func (r *reading) failures(d *pb.Digest) {
+func (r *reading) failures(d *observepb.Digest) {
 	for _, f := range d.Failures[:min(len(d.Failures), maxReported)] {
 		s := traffic.Series{
 			Service: mesh.Host(f.Host), Backend: mesh.Host(f.Backend), Code: uint16(f.Code), GRPC: f.Grpc, Flags: f.Flags,

@@ -6,7 +6,7 @@ import (
 	"testing"
 	"time"
 
-	pb "isthmus.dev/isthmus/api/observe"
+	"isthmus.dev/isthmus/api/peer/observepb"
 	"isthmus.dev/isthmus/mesh"
 	"isthmus.dev/isthmus/mesh/traffic"
 )
@@ -56,7 +56,7 @@ func TestFailuresNeedAGrant(t *testing.T) {
 func TestInvalidFailuresAreDropped(t *testing.T) {
 	e := west()
 	response := digest(e, NewTally(start), start, "east")
-	response.Own = encode(&pb.Digest{Failures: []*pb.Failure{
+	response.Own = encode(&observepb.Digest{Failures: []*observepb.Failure{
 		{Host: "<b>", Code: 500}, {Flags: "U\nH"}, {Version: "v 2"}, {Code: 200}, {Code: 1<<16 + 500}, {Number: 1 << 60}, {Protocol: 9},
 	}})
 	if got := read(t, &Reader{}, start, response, peerOf(e, "east")); len(got.Failures) > 0 || got.Dropped != 7 {

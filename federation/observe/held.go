@@ -5,7 +5,7 @@ import (
 	"slices"
 	"sync"
 
-	"isthmus.dev/isthmus/internal/sparse"
+	"isthmus.dev/isthmus/mesh/traffic"
 )
 
 // held are the counts of one digest, by key, for the next one to be compared with. There is one for each of a thousand clusters, so
@@ -14,7 +14,7 @@ type held []heldCount
 
 type heldCount struct {
 	Key
-	sparse.Numbers
+	traffic.Sparse
 }
 
 func (k *Key) compare(o *Key) int {
@@ -28,16 +28,16 @@ func (k *Key) compare(o *Key) int {
 		cmp.Compare(k.Other, o.Other), cmp.Compare(k.Protocol, o.Protocol))
 }
 
-func (h held) of(key Key) (sparse.Numbers, bool) {
+func (h held) of(key Key) (traffic.Sparse, bool) {
 	i, found := slices.BinarySearchFunc(h, &key, func(c heldCount, key *Key) int { return c.compare(key) })
 	if !found {
 		return "", false
 	}
-	return h[i].Numbers, true
+	return h[i].Sparse, true
 }
 
 // counts are those of a digest that is being read.
-type counts map[Key]sparse.Numbers
+type counts map[Key]traffic.Sparse
 
 // unused are for the next digest, whoever sends it.
 var unused = sync.Pool{New: func() any { return counts{} }}

@@ -9,7 +9,7 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
-	"isthmus.dev/isthmus/internal/pmap"
+	"isthmus.dev/isthmus/internal/immutable"
 	"isthmus.dev/isthmus/mesh"
 	"isthmus.dev/isthmus/mesh/traffic"
 )
@@ -38,7 +38,7 @@ func busy(services int, observers ...*mesh.Observers) *Moment {
 		}
 	}
 	slices.SortStableFunc(m.Used, func(a, b Used) int { return cmp.Compare(a.Cluster, b.Cluster) })
-	m.Exporter = &Exporter{Self: &mesh.Member{Name: "west", Namespaces: []string{"*"}}, Services: pmap.From(all), Observers: observers, Catalogue: NamesOf(names)}
+	m.Exporter = &Exporter{Self: &mesh.Member{Name: "west", Namespaces: []string{"*"}}, Services: immutable.From(all), Observers: observers, Catalogue: NamesOf(names)}
 	return m
 }
 

@@ -11,8 +11,8 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
-	pb "isthmus.dev/isthmus/api/observe"
-	"isthmus.dev/isthmus/internal/pmap"
+	"isthmus.dev/isthmus/api/peer/observepb"
+	"isthmus.dev/isthmus/internal/immutable"
 	"isthmus.dev/isthmus/mesh"
 	"isthmus.dev/isthmus/mesh/traffic"
 )
@@ -29,7 +29,7 @@ func west(observers ...*mesh.Observers) *Exporter {
 		shop("reviews"): {Name: shop("reviews"), Export: &mesh.Export{}},
 	}
 	return &Exporter{
-		Self: &mesh.Member{Name: "west", Namespaces: []string{"*"}}, Services: pmap.From(services), Observers: observers,
+		Self: &mesh.Member{Name: "west", Namespaces: []string{"*"}}, Services: immutable.From(services), Observers: observers,
 		Catalogue: NamesOf([]mesh.ServiceName{shop("ledger"), shop("reviews")}),
 	}
 }
@@ -44,7 +44,7 @@ func called(t *Tally, now time.Time, caller mesh.ClusterName, service string, co
 }
 
 // digest is what west tells a viewer now.
-func digest(e *Exporter, t *Tally, now time.Time, viewer mesh.ClusterName) *pb.ObserveResponse {
+func digest(e *Exporter, t *Tally, now time.Time, viewer mesh.ClusterName) *observepb.ObserveResponse {
 	counted, number := t.Look(now)
 	m := &Moment{Exporter: e, Incarnation: t.Incarnation, Number: number, Counted: counted}
 	out, _ := m.For(viewer)
@@ -73,7 +73,7 @@ func rows(told Reading) map[string]uint64 {
 	return out
 }
 
-func read(t *testing.T, r *Reader, now time.Time, response *pb.ObserveResponse, from *Peer) Reading {
+func read(t *testing.T, r *Reader, now time.Time, response *observepb.ObserveResponse, from *Peer) Reading {
 	t.Helper()
 	told, err := r.Read(now, response, from)
 	if err != nil {
@@ -188,16 +188,18 @@ func TestRestart(t *testing.T) {
 // TestBadInput: what cannot be right is dropped and counted, and the rest of the digest counts.
 func TestBadInput(t *testing.T) {
 	e := west()
-	service := func(place uint32, n uint64) *pb.Service {
-		return &pb.Service{Place: &place, First: 2, Buckets: []uint64{n}}
+	service := func(place uint32, n uint64) *observepb.Service {
+		return &observepb.Service{Place: &place, First: 2, Buckets: []uint64{n}}
 	}
-	wrap := func(d *pb.Digest) *pb.ObserveResponse { return &pb.ObserveResponse{Digest: encode(d)} }
-	base := func(services ...*pb.Service) *pb.Digest {
-		return &pb.Digest{Incarnation: 1, Number: 2, Numbering: e.Catalogue.numbering, Services: services}
+	wrap := func(d *observepb.Digest) *observepb.ObserveResponse {
+		return &observepb.ObserveResponse{Digest: encode(d)}
+	}
+	base := func(services ...*observepb.Service) *observepb.Digest {
+		return &observepb.Digest{Incarnation: 1, Number: 2, Numbering: e.Catalogue.numbering, Services: services}
 	}
 	tests := []struct {
 		why     string
-		digest  *pb.Digest
+		digest  *observepb.Digest
 		want    map[string]uint64
 		dropped int
 	}{
@@ -206,22 +208,22 @@ func TestBadInput(t *testing.T) {
 		{"a service twice", base(service(1, 15), service(1, 19)), map[string]uint64{" reviews 200": 5}, 1},
 		{"a count that has fallen", base(service(1, 9)), map[string]uint64{}, 1},
 		{"more than is ever counted", base(service(1, 1<<60)), map[string]uint64{}, 1},
-		{"buckets that there are not", base(&pb.Service{Place: proto.Uint32(1), First: 1 << 31, Buckets: []uint64{1}}), map[string]uint64{}, 1},
-		{"a name that is none", base(&pb.Service{Name: "../etc", Namespace: "shop", Fresh: 1}), map[string]uint64{}, 1},
-		{"a protocol that there is not", base(&pb.Service{Place: proto.Uint32(1), Protocol: 9}), map[string]uint64{}, 1},
-		{"a caller that is no member", func() *pb.Digest {
+		{"buckets that there are not", base(&observepb.Service{Place: proto.Uint32(1), First: 1 << 31, Buckets: []uint64{1}}), map[string]uint64{}, 1},
+		{"a name that is none", base(&observepb.Service{Name: "../etc", Namespace: "shop", Fresh: 1}), map[string]uint64{}, 1},
+		{"a protocol that there is not", base(&observepb.Service{Place: proto.Uint32(1), Protocol: 9}), map[string]uint64{}, 1},
+		{"a caller that is no member", func() *observepb.Digest {
 			d := base(service(1, 15))
-			d.Callers = []*pb.Caller{{Cluster: "nowhere", Services: []uint32{0}, Calls: []uint64{5}, Failed: []uint64{0}, Fresh: []uint32{1}}}
+			d.Callers = []*observepb.Caller{{Cluster: "nowhere", Services: []uint32{0}, Calls: []uint64{5}, Failed: []uint64{0}, Fresh: []uint32{1}}}
 			return d
 		}(), map[string]uint64{" reviews 200": 5}, 1},
-		{"a caller with more calls than there were", func() *pb.Digest {
+		{"a caller with more calls than there were", func() *observepb.Digest {
 			d := base(service(1, 15))
-			d.Callers = []*pb.Caller{{Cluster: "north", Services: []uint32{0}, Calls: []uint64{500}, Failed: []uint64{600}, Fresh: []uint32{1}}}
+			d.Callers = []*observepb.Caller{{Cluster: "north", Services: []uint32{0}, Calls: []uint64{500}, Failed: []uint64{600}, Fresh: []uint32{1}}}
 			return d
 		}(), map[string]uint64{"north reviews 200": 5}, 0},
-		{"lists of different lengths", func() *pb.Digest {
+		{"lists of different lengths", func() *observepb.Digest {
 			d := base(service(1, 15))
-			d.Callers = []*pb.Caller{{Cluster: "north", Services: []uint32{0, 0}, Calls: []uint64{5}}}
+			d.Callers = []*observepb.Caller{{Cluster: "north", Services: []uint32{0, 0}, Calls: []uint64{5}}}
 			return d
 		}(), map[string]uint64{" reviews 200": 5}, 1},
 	}
@@ -242,7 +244,7 @@ func TestBadInput(t *testing.T) {
 	if _, err := new(Reader).Read(start, wrap(other), peerOf(e, "east")); !errors.Is(err, ErrNumbering) {
 		t.Errorf("a digest about another catalogue: %v, want %v", err, ErrNumbering)
 	}
-	if _, err := new(Reader).Read(start, &pb.ObserveResponse{Digest: []byte("\xff\xff")}, peerOf(e, "east")); err == nil {
+	if _, err := new(Reader).Read(start, &observepb.ObserveResponse{Digest: []byte("\xff\xff")}, peerOf(e, "east")); err == nil {
 		t.Error("half a digest is read")
 	}
 }
@@ -260,7 +262,7 @@ func FuzzRead(f *testing.F) {
 	}
 	f.Fuzz(func(t *testing.T, one, own, two []byte) {
 		r := &Reader{}
-		for _, response := range []*pb.ObserveResponse{{Digest: one, Own: own}, {Digest: two}, {Digest: two, Own: own}} {
+		for _, response := range []*observepb.ObserveResponse{{Digest: one, Own: own}, {Digest: two}, {Digest: two, Own: own}} {
 			told, err := r.Read(start, response, peerOf(e, "east"))
 			if err != nil {
 				continue

@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"time"
 
-	pb "isthmus.dev/isthmus/api/observe"
+	"isthmus.dev/isthmus/api/peer/observepb"
 )
 
 // PulsePeriod is the time between two pulses of a cluster.
@@ -47,19 +47,19 @@ type PulseFindings struct{ Errors, Warnings uint32 }
 func (p *Pulse) Stale(now time.Time) bool { return now.Sub(p.At) > 3*PulsePeriod }
 
 // Wire is the pulse as it travels.
-func (p *Pulse) Wire() *pb.Pulse {
-	out := &pb.Pulse{CertificateEnds: minutes(p.CertificateEnds), IntermediateEnds: minutes(p.IntermediateEnds), RootEnds: minutes(p.RootEnds)}
+func (p *Pulse) Wire() *observepb.Pulse {
+	out := &observepb.Pulse{CertificateEnds: minutes(p.CertificateEnds), IntermediateEnds: minutes(p.IntermediateEnds), RootEnds: minutes(p.RootEnds)}
 	if s := p.Services; s != nil {
-		out.Services = &pb.Pulse_Services{Well: s.Well, Failing: s.Failing, Unanswered: s.Unanswered, Denying: s.Denying}
+		out.Services = &observepb.Pulse_Services{Well: s.Well, Failing: s.Failing, Unanswered: s.Unanswered, Denying: s.Denying}
 	}
 	if x := p.Proxies; x != nil {
-		out.Proxies = &pb.Pulse_Proxies{Synced: x.Synced, Behind: x.Behind}
+		out.Proxies = &observepb.Pulse_Proxies{Synced: x.Synced, Behind: x.Behind}
 	}
 	if c := p.Calls; c != nil {
-		out.Calls = &pb.Pulse_Calls{Number: c.Number, Failed: c.Failed, P99Ms: uint32((c.P99 + time.Millisecond - 1) / time.Millisecond)}
+		out.Calls = &observepb.Pulse_Calls{Number: c.Number, Failed: c.Failed, P99Ms: uint32((c.P99 + time.Millisecond - 1) / time.Millisecond)}
 	}
 	if f := p.Findings; f != nil {
-		out.Findings = &pb.Pulse_Findings{Errors: f.Errors, Warnings: f.Warnings}
+		out.Findings = &observepb.Pulse_Findings{Errors: f.Errors, Warnings: f.Warnings}
 	}
 	return out
 }
@@ -80,7 +80,7 @@ const (
 )
 
 // ReadPulse takes a pulse of another cluster that came now. One in which a number cannot be right is refused as a whole.
-func ReadPulse(now time.Time, p *pb.Pulse) (*Pulse, error) {
+func ReadPulse(now time.Time, p *observepb.Pulse) (*Pulse, error) {
 	ago := time.Duration(p.GetAgo()) * time.Second
 	if ago > 2*PulsePeriod {
 		return nil, fmt.Errorf("read cluster health summary: it is out of date, with an age of %s", ago)

@@ -7,7 +7,7 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
-	pb "isthmus.dev/isthmus/api/observe"
+	"isthmus.dev/isthmus/api/peer/observepb"
 )
 
 // lively is the pulse of a cluster of 1,000 proxies with something wrong.
@@ -37,12 +37,12 @@ func TestPulse(t *testing.T) {
 			t.Errorf("%s: it is not stale after three periods of 30 s", why)
 		}
 	}
-	if got, err := ReadPulse(start, &pb.Pulse{}); err != nil || !reflect.DeepEqual(got, &Pulse{At: start}) {
+	if got, err := ReadPulse(start, &observepb.Pulse{}); err != nil || !reflect.DeepEqual(got, &Pulse{At: start}) {
 		t.Errorf("of a cluster that knows nothing of itself: %+v, %v", got, err)
 	}
 	well := lively()
 	well.Services, well.Proxies = &PulseServices{Well: 193}, &PulseProxies{Synced: 1003}
-	usual, most := proto.Size(&pb.ObserveResponse{Pulse: well.Wire()}), proto.Size(&pb.ObserveResponse{Pulse: lively().Wire()})
+	usual, most := proto.Size(&observepb.ObserveResponse{Pulse: well.Wire()}), proto.Size(&observepb.ObserveResponse{Pulse: lively().Wire()})
 	t.Logf("a pulse: %d bytes; with something wrong everywhere %d", usual, most)
 	if usual > 44 || most > 50 {
 		t.Errorf("a pulse has %d and %d bytes, want 44 and 50 at most", usual, most)
@@ -51,15 +51,15 @@ func TestPulse(t *testing.T) {
 
 // TestImpossiblePulse: one number that cannot be is enough to take none of the others.
 func TestImpossiblePulse(t *testing.T) {
-	for why, change := range map[string]func(*pb.Pulse){
-		"more failed calls than calls": func(p *pb.Pulse) { p.Calls.Failed = p.Calls.Number + 1 },
-		"more calls than ever":         func(p *pb.Pulse) { p.Calls.Number = 1 << 60 },
-		"a request of a day":           func(p *pb.Pulse) { p.Calls.P99Ms = 86_400_000 },
-		"a billion services":           func(p *pb.Pulse) { p.Services.Well = 1e9 },
-		"a billion proxies":            func(p *pb.Pulse) { p.Proxies.Behind = 1e9 },
-		"a billion findings":           func(p *pb.Pulse) { p.Findings.Errors = 1e9 },
-		"a root for ever":              func(p *pb.Pulse) { p.RootEnds = 1 << 31 },
-		"an hour ago":                  func(p *pb.Pulse) { p.Ago = 3600 },
+	for why, change := range map[string]func(*observepb.Pulse){
+		"more failed calls than calls": func(p *observepb.Pulse) { p.Calls.Failed = p.Calls.Number + 1 },
+		"more calls than ever":         func(p *observepb.Pulse) { p.Calls.Number = 1 << 60 },
+		"a request of a day":           func(p *observepb.Pulse) { p.Calls.P99Ms = 86_400_000 },
+		"a billion services":           func(p *observepb.Pulse) { p.Services.Well = 1e9 },
+		"a billion proxies":            func(p *observepb.Pulse) { p.Proxies.Behind = 1e9 },
+		"a billion findings":           func(p *observepb.Pulse) { p.Findings.Errors = 1e9 },
+		"a root for ever":              func(p *observepb.Pulse) { p.RootEnds = 1 << 31 },
+		"an hour ago":                  func(p *observepb.Pulse) { p.Ago = 3600 },
 	} {
 		p := lively().Wire()
 		change(p)
@@ -72,9 +72,9 @@ func TestImpossiblePulse(t *testing.T) {
 // FuzzPulse: whatever a member sends, what is taken of it can be.
 func FuzzPulse(f *testing.F) {
 	f.Add(encode(lively().Wire()))
-	f.Add(encode(&pb.Pulse{Calls: &pb.Pulse_Calls{}}))
+	f.Add(encode(&observepb.Pulse{Calls: &observepb.Pulse_Calls{}}))
 	f.Fuzz(func(t *testing.T, raw []byte) {
-		wire := &pb.Pulse{}
+		wire := &observepb.Pulse{}
 		if proto.Unmarshal(raw, wire) != nil {
 			return
 		}

@@ -8,7 +8,7 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
-	pb "isthmus.dev/isthmus/api/observe"
+	"isthmus.dev/isthmus/api/peer/observepb"
 	"isthmus.dev/isthmus/mesh"
 	"isthmus.dev/isthmus/mesh/traffic"
 )
@@ -71,8 +71,8 @@ type Reader struct {
 func (r *Reader) Begun() bool { return r.begun }
 
 // Read takes the next digest. What it says of anybody but the peer's own services cannot be said.
-func (r *Reader) Read(now time.Time, response *pb.ObserveResponse, from *Peer) (Reading, error) {
-	d := &pb.Digest{}
+func (r *Reader) Read(now time.Time, response *observepb.ObserveResponse, from *Peer) (Reading, error) {
+	d := &observepb.Digest{}
 	for _, part := range [][]byte{response.GetDigest(), response.GetOwn()} {
 		if err := (proto.UnmarshalOptions{Merge: true}).Unmarshal(part, d); err != nil {
 			return Reading{}, fmt.Errorf("read metrics summary of cluster %q: %w", from.Name, err)
@@ -103,7 +103,7 @@ func (r *Reader) Read(now time.Time, response *pb.ObserveResponse, from *Peer) (
 	if d.Rest > 0 && !next.restarted && len(r.held)+len(next.held) <= maxKeys {
 		for _, of := range r.held {
 			if _, told := next.held[of.Key]; !told {
-				next.held[of.Key] = of.Numbers
+				next.held[of.Key] = of.Sparse
 			}
 		}
 	}
@@ -128,7 +128,7 @@ type reading struct {
 }
 
 // services makes rows of what has moved. If the digest has denials, it returns the host of each valid service.
-func (r *reading) services(d *pb.Digest, catalogue *Names) (hosts []mesh.Host) {
+func (r *reading) services(d *observepb.Digest, catalogue *Names) (hosts []mesh.Host) {
 	if len(d.Denials) > 0 {
 		hosts = make([]mesh.Host, len(d.Services))
 	}
@@ -166,7 +166,7 @@ func (r *reading) services(d *pb.Digest, catalogue *Names) (hosts []mesh.Host) {
 }
 
 // countOf is what a service has in a digest; false: it cannot be right.
-func countOf(s *pb.Service) (Count, bool) {
+func countOf(s *observepb.Service) (Count, bool) {
 	count := Count{Failed: s.Failed, Opened: s.Opened, Closed: s.Closed, Sent: s.Sent, Received: s.Received}
 	count.open, count.interrupted, count.atGateway = s.Open, s.Interrupted, s.InterruptedAtGateway
 	if int(s.First)+len(s.Buckets) > len(count.Buckets) || s.First > uint32(len(count.Buckets)) {
@@ -186,7 +186,7 @@ func (r *reading) add(rows []Row) {
 }
 
 // split makes rows of what a service has newly counted, one for each caller that is known and one for the rest.
-func (r *reading) split(key Key, host mesh.Host, all Count, callers []caller, clients []*pb.Client, number uint64) {
+func (r *reading) split(key Key, host mesh.Host, all Count, callers []caller, clients []*observepb.Client, number uint64) {
 	series := traffic.Series{
 		Reporter: traffic.Destination, Protocol: key.Protocol, Service: host,
 		Destination: traffic.Party{Cluster: r.peer.Name, Namespace: key.Service.Namespace},
@@ -270,13 +270,13 @@ func deal(rows []Row, buckets [len(traffic.Bounds) + 1]uint64) {
 }
 
 // key is what a service is counted by, which is in that place of the catalogue if it is listed.
-func (r *reading) key(s *pb.Service, listed bool, place uint32, catalogue *Names) (key Key, ok bool) {
+func (r *reading) key(s *observepb.Service, listed bool, place uint32, catalogue *Names) (key Key, ok bool) {
 	switch s.Protocol {
-	case pb.Protocol_PROTOCOL_UNSPECIFIED:
+	case observepb.Protocol_PROTOCOL_UNSPECIFIED:
 		key.Protocol = mesh.HTTP
-	case pb.Protocol_PROTOCOL_GRPC:
+	case observepb.Protocol_PROTOCOL_GRPC:
 		key.Protocol = mesh.GRPC
-	case pb.Protocol_PROTOCOL_TCP:
+	case observepb.Protocol_PROTOCOL_TCP:
 		key.Protocol = mesh.TCP
 	default:
 		return key, false
@@ -338,7 +338,7 @@ type caller struct {
 }
 
 // callers sorts what is said of callers by the service's place in the digest. Who is no member is nobody.
-func (r *reading) callers(d *pb.Digest) map[int][]caller {
+func (r *reading) callers(d *observepb.Digest) map[int][]caller {
 	out, known := map[int][]caller{}, map[mesh.ClusterName]bool{}
 	for _, c := range d.Callers {
 		name := mesh.ClusterName(c.Cluster)

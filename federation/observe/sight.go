@@ -13,7 +13,7 @@ import (
 	"hash/fnv"
 	"slices"
 
-	"isthmus.dev/isthmus/internal/pmap"
+	"isthmus.dev/isthmus/internal/immutable"
 	"isthmus.dev/isthmus/mesh"
 )
 
@@ -54,7 +54,7 @@ type Exporter struct {
 	// Self is the cluster as the federation document has it.
 	Self *mesh.Member
 	// Services are all of the cluster's.
-	Services pmap.Map[mesh.ServiceName, mesh.Service]
+	Services immutable.Map[mesh.ServiceName, mesh.Service]
 	// Observers are the grants in force.
 	Observers []*mesh.Observers
 	// Catalogue is what it exports.

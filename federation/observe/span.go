@@ -5,14 +5,14 @@ import (
 	"math"
 	"time"
 
-	pb "isthmus.dev/isthmus/api/observe"
+	"isthmus.dev/isthmus/api/peer/observepb"
 	"isthmus.dev/isthmus/mesh"
 	"isthmus.dev/isthmus/mesh/traffic"
 )
 
 // NewSpan writes a span.
-func NewSpan(s *traffic.Span) *pb.Span {
-	out := &pb.Span{
+func NewSpan(s *traffic.Span) *observepb.Span {
+	out := &observepb.Span{
 		Id: s.ID[:], Destination: s.Reporter == traffic.Destination, StartNs: s.Start.UnixNano(), TookNs: int64(s.Took),
 		Source: newPeer(&s.Source), Target: newPeer(&s.Destination), Service: string(s.Service), Protocol: string(s.Protocol),
 		Code: uint32(s.Code), Grpc: s.GRPC, Flags: s.Flags, Method: s.Method, Path: s.Path, Route: s.Route, Tried: s.Tried, RequestId: s.RequestID,
@@ -21,17 +21,17 @@ func NewSpan(s *traffic.Span) *pb.Span {
 		out.Parent = s.Parent[:]
 	}
 	for _, t := range s.Tags {
-		out.Tags = append(out.Tags, &pb.Tag{Name: t.Name, Value: t.Value})
+		out.Tags = append(out.Tags, &observepb.Tag{Name: t.Name, Value: t.Value})
 	}
 	return out
 }
 
-func newPeer(p *traffic.Party) *pb.Peer {
-	return &pb.Peer{Cluster: string(p.Cluster), Namespace: p.Namespace, Workload: p.Workload, App: p.App, Version: p.Version, Principal: p.Principal}
+func newPeer(p *traffic.Party) *observepb.Peer {
+	return &observepb.Peer{Cluster: string(p.Cluster), Namespace: p.Namespace, Workload: p.Workload, App: p.App, Version: p.Version, Principal: p.Principal}
 }
 
 // ReadSpan reads what NewSpan has written, or anybody else.
-func ReadSpan(trace traffic.TraceID, s *pb.Span) (traffic.Span, error) {
+func ReadSpan(trace traffic.TraceID, s *observepb.Span) (traffic.Span, error) {
 	out := traffic.Span{
 		Trace: trace, Start: time.Unix(0, s.GetStartNs()), Took: time.Duration(s.GetTookNs()),
 		Series: traffic.Series{
@@ -52,7 +52,7 @@ func ReadSpan(trace traffic.TraceID, s *pb.Span) (traffic.Span, error) {
 	return out, out.Validate()
 }
 
-func readPeer(p *pb.Peer) traffic.Party {
+func readPeer(p *observepb.Peer) traffic.Party {
 	return traffic.Party{
 		Cluster: mesh.ClusterName(p.GetCluster()), Namespace: p.GetNamespace(), Workload: p.GetWorkload(), App: p.GetApp(), Version: p.GetVersion(), Principal: p.GetPrincipal(),
 	}

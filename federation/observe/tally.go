@@ -6,7 +6,6 @@ import (
 	"sync"
 	"time"
 
-	"isthmus.dev/isthmus/internal/sparse"
 	"isthmus.dev/isthmus/mesh"
 	"isthmus.dev/isthmus/mesh/traffic"
 )
@@ -50,13 +49,13 @@ type Count struct {
 }
 
 // sparse is c in little room; unpack takes it out.
-func (c *Count) sparse() sparse.Numbers {
+func (c *Count) sparse() traffic.Sparse {
 	all := [8 + len(c.Buckets)]uint64{c.Failed, c.Attempts, c.Opened, c.Closed, c.Sent, c.Received, c.interrupted, c.atGateway}
 	copy(all[8:], c.Buckets[:])
-	return sparse.Of(all[:])
+	return traffic.SparseOf(all[:])
 }
 
-func unpack(kept sparse.Numbers) Count {
+func unpack(kept traffic.Sparse) Count {
 	var all [8 + len(Count{}.Buckets)]uint64
 	kept.To(all[:])
 	return Count{Failed: all[0], Attempts: all[1], Opened: all[2], Closed: all[3], Sent: all[4], Received: all[5],

@@ -3,7 +3,7 @@ package observe
 import (
 	"slices"
 
-	pb "isthmus.dev/isthmus/api/observe"
+	"isthmus.dev/isthmus/api/peer/observepb"
 	"isthmus.dev/isthmus/mesh"
 	"isthmus.dev/isthmus/mesh/traffic"
 )
@@ -12,8 +12,8 @@ import (
 const maxSpans = 1000
 
 // Trace is what a viewer is told of a trace, whose spans are this cluster's.
-func (e *Exporter) Trace(viewer mesh.ClusterName, spans []traffic.Span) *pb.TracesResponse {
-	out := &pb.TracesResponse{}
+func (e *Exporter) Trace(viewer mesh.ClusterName, spans []traffic.Span) *observepb.TracesResponse {
+	out := &observepb.TracesResponse{}
 	for i := range spans {
 		if s, ok := e.shown(viewer, &spans[i]); ok && len(out.Spans) < maxSpans {
 			out.Spans = append(out.Spans, NewSpan(&s))
@@ -40,7 +40,7 @@ func (e *Exporter) shown(viewer mesh.ClusterName, s *traffic.Span) (traffic.Span
 }
 
 // ReadTrace is what another cluster has told of a trace. What is said of proxies that are not its own is dropped.
-func ReadTrace(from mesh.ClusterName, trace traffic.TraceID, r *pb.TracesResponse) (spans []traffic.Span, hidden, dropped int) {
+func ReadTrace(from mesh.ClusterName, trace traffic.TraceID, r *observepb.TracesResponse) (spans []traffic.Span, hidden, dropped int) {
 	known := map[traffic.SpanID]bool{}
 	for _, told := range r.GetSpans() {
 		s, err := ReadSpan(trace, told)

@@ -9,7 +9,7 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
-	pb "isthmus.dev/isthmus/api/observe"
+	"isthmus.dev/isthmus/api/peer/observepb"
 	"isthmus.dev/isthmus/mesh"
 	"isthmus.dev/isthmus/mesh/traffic"
 )
@@ -72,17 +72,17 @@ func TestTraceSight(t *testing.T) {
 
 // TestHostileTrace: a cluster speaks of its own proxies only, within bounds.
 func TestHostileTrace(t *testing.T) {
-	for why, change := range map[string]func(*pb.Span){
-		"of another cluster's proxy": func(s *pb.Span) { s.Target.Cluster = "north" },
-		"of ours":                    func(s *pb.Span) { s.Destination = false },
-		"without an id":              func(s *pb.Span) { s.Id = nil },
-		"with a long id":             func(s *pb.Span) { s.Id = make([]byte, 1<<20) },
-		"before all time":            func(s *pb.Span) { s.StartNs = -1 },
-		"without end":                func(s *pb.Span) { s.TookNs = 1 << 62 },
-		"with a terminal's escapes":  func(s *pb.Span) { s.Method = "\x1b[2J" },
-		"with a path of a megabyte":  func(s *pb.Span) { s.Path = strings.Repeat("a", 1<<20) },
-		"with the same tag twice":    func(s *pb.Span) { s.Tags = []*pb.Tag{{Name: "a"}, {Name: "a"}} },
-		"with a code beyond all":     func(s *pb.Span) { s.Code = 1 << 20 },
+	for why, change := range map[string]func(*observepb.Span){
+		"of another cluster's proxy": func(s *observepb.Span) { s.Target.Cluster = "north" },
+		"of ours":                    func(s *observepb.Span) { s.Destination = false },
+		"without an id":              func(s *observepb.Span) { s.Id = nil },
+		"with a long id":             func(s *observepb.Span) { s.Id = make([]byte, 1<<20) },
+		"before all time":            func(s *observepb.Span) { s.StartNs = -1 },
+		"without end":                func(s *observepb.Span) { s.TookNs = 1 << 62 },
+		"with a terminal's escapes":  func(s *observepb.Span) { s.Method = "\x1b[2J" },
+		"with a path of a megabyte":  func(s *observepb.Span) { s.Path = strings.Repeat("a", 1<<20) },
+		"with the same tag twice":    func(s *observepb.Span) { s.Tags = []*observepb.Tag{{Name: "a"}, {Name: "a"}} },
+		"with a code beyond all":     func(s *observepb.Span) { s.Code = 1 << 20 },
 	} {
 		r := west().Trace("east", seen())
 		change(r.Spans[0])
@@ -105,7 +105,7 @@ func FuzzTrace(f *testing.F) {
 	}
 	f.Add(data)
 	f.Fuzz(func(t *testing.T, data []byte) {
-		var r pb.TracesResponse
+		var r observepb.TracesResponse
 		if proto.Unmarshal(data, &r) != nil {
 			return
 		}

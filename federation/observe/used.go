@@ -6,7 +6,7 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
-	pb "isthmus.dev/isthmus/api/observe"
+	"isthmus.dev/isthmus/api/peer/observepb"
 	"isthmus.dev/isthmus/mesh"
 	"isthmus.dev/isthmus/mesh/traffic"
 )
@@ -16,7 +16,7 @@ const usedPart = 4
 
 // used is what a viewer is told of what clients here have seen of its services. Where there is too little room the busiest are told; left
 // is how many others there are, and cut how many bytes they would take.
-func (m *Moment) used(viewer mesh.ClusterName) (out []*pb.Service, left, cut int) {
+func (m *Moment) used(viewer mesh.ClusterName) (out []*observepb.Service, left, cut int) {
 	seen := m.usedBy(viewer)
 	if len(seen) == 0 {
 		return nil, 0, 0
@@ -41,7 +41,7 @@ func (m *Moment) used(viewer mesh.ClusterName) (out []*pb.Service, left, cut int
 }
 
 // used makes rows of what the peer's clients have newly seen of services here.
-func (r *reading) used(d *pb.Digest) {
+func (r *reading) used(d *observepb.Digest) {
 	for _, s := range d.Used {
 		key, ok := r.key(s, false, 0, nil)
 		key.Other, key.Used = r.peer.Self, true

@@ -9,7 +9,7 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
-	pb "isthmus.dev/isthmus/api/observe"
+	"isthmus.dev/isthmus/api/peer/observepb"
 	"isthmus.dev/isthmus/mesh"
 	"isthmus.dev/isthmus/mesh/traffic"
 )
@@ -99,23 +99,23 @@ func TestUsedLate(t *testing.T) {
 // TestBadUsed: what cannot be right of what clients have seen is dropped and counted.
 func TestBadUsed(t *testing.T) {
 	e := west()
-	cart := func(n uint64) *pb.Service {
-		return &pb.Service{Namespace: "shop", Name: "cart", First: 2, Buckets: []uint64{n}}
+	cart := func(n uint64) *observepb.Service {
+		return &observepb.Service{Namespace: "shop", Name: "cart", First: 2, Buckets: []uint64{n}}
 	}
-	wrap := func(number uint64, used ...*pb.Service) *pb.ObserveResponse {
-		return &pb.ObserveResponse{Own: encode(&pb.Digest{Incarnation: 1, Number: number, Numbering: e.Catalogue.numbering, Used: used})}
+	wrap := func(number uint64, used ...*observepb.Service) *observepb.ObserveResponse {
+		return &observepb.ObserveResponse{Own: encode(&observepb.Digest{Incarnation: 1, Number: number, Numbering: e.Catalogue.numbering, Used: used})}
 	}
 	for _, test := range []struct {
 		why     string
-		used    []*pb.Service
+		used    []*observepb.Service
 		want    uint64
 		dropped int
 	}{
-		{"as it should be", []*pb.Service{cart(15)}, 5, 0},
-		{"twice", []*pb.Service{cart(15), cart(19)}, 5, 1},
-		{"counts that have fallen", []*pb.Service{cart(9)}, 0, 1},
-		{"fewer attempts than none", []*pb.Service{{Namespace: "shop", Name: "cart", Retries: -1}}, 0, 1},
-		{"no name", []*pb.Service{{Place: proto.Uint32(1)}}, 0, 1},
+		{"as it should be", []*observepb.Service{cart(15)}, 5, 0},
+		{"twice", []*observepb.Service{cart(15), cart(19)}, 5, 1},
+		{"counts that have fallen", []*observepb.Service{cart(9)}, 0, 1},
+		{"fewer attempts than none", []*observepb.Service{{Namespace: "shop", Name: "cart", Retries: -1}}, 0, 1},
+		{"no name", []*observepb.Service{{Place: proto.Uint32(1)}}, 0, 1},
 	} {
 		r := &Reader{}
 		whole := peerOf(e, "east")

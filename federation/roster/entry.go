@@ -10,7 +10,7 @@ import (
 	"google.golang.org/protobuf/encoding/protowire"
 	"google.golang.org/protobuf/proto"
 
-	pb "isthmus.dev/isthmus/api/document"
+	"isthmus.dev/isthmus/api/peer/documentpb"
 	"isthmus.dev/isthmus/federation/document"
 	"isthmus.dev/isthmus/mesh"
 	"isthmus.dev/isthmus/trust/rotation"
@@ -26,7 +26,7 @@ type entry struct {
 	// moved are the members whose gateways this document changed.
 	moved []mesh.ClusterName
 	// wire is nil except in the newest entries, and in those that are not stored.
-	wire *pb.Signed
+	wire *documentpb.Signed
 	// landmark is set if the file is in the landmarks folder.
 	landmark bool
 }
@@ -88,7 +88,7 @@ func fields(message []byte) iter.Seq2[protowire.Number, field] {
 }
 
 // outline reads the entry of a document without decoding its members. It verifies nothing, and the era has only its key.
-func outline(wire *pb.Signed) entry {
+func outline(wire *documentpb.Signed) entry {
 	e := entry{hash: sha256.Sum256(wire.GetPayload()), size: proto.Size(wire), wire: wire}
 	key := sha256.New()
 	for number, f := range fields(wire.GetPayload()) {
@@ -165,12 +165,12 @@ func moves(before, after []byte) (moved []mesh.ClusterName) {
 	if len(old) != len(now) {
 		return nil
 	}
-	sameAddress := func(a, b *pb.Gateway) bool { return a.GetAddress() == b.GetAddress() }
+	sameAddress := func(a, b *documentpb.Gateway) bool { return a.GetAddress() == b.GetAddress() }
 	for i := range now {
 		if bytes.Equal(old[i], now[i]) {
 			continue
 		}
-		var a, b pb.Member
+		var a, b documentpb.Member
 		if proto.Unmarshal(old[i], &a) == nil && proto.Unmarshal(now[i], &b) == nil && a.GetName() == b.GetName() &&
 			bytes.Equal(a.GetIntermediateKey(), b.GetIntermediateKey()) && !slices.EqualFunc(a.GetGateways(), b.GetGateways(), sameAddress) {
 			moved = append(moved, mesh.ClusterName(b.GetName()))

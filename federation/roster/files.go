@@ -10,7 +10,7 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
-	pb "isthmus.dev/isthmus/api/document"
+	"isthmus.dev/isthmus/api/peer/documentpb"
 	"isthmus.dev/isthmus/federation/document"
 	"isthmus.dev/isthmus/internal/hint"
 	"isthmus.dev/isthmus/trust/store"
@@ -74,7 +74,7 @@ func check(name string, data []byte, prev *entry) (entry, error) {
 }
 
 // read returns the signed form of an entry. It needs no lock, and fails if the document was dropped meanwhile.
-func (r *Roster) read(e entry) (*pb.Signed, error) {
+func (r *Roster) read(e entry) (*documentpb.Signed, error) {
 	if e.wire != nil {
 		return e.wire, nil
 	}

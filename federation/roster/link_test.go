@@ -7,7 +7,7 @@ import (
 	"testing"
 	"time"
 
-	pb "isthmus.dev/isthmus/api/document"
+	"isthmus.dev/isthmus/api/peer/documentpb"
 	"isthmus.dev/isthmus/federation/document"
 	"isthmus.dev/isthmus/mesh"
 	"isthmus.dev/isthmus/trust/anchor"
@@ -43,7 +43,7 @@ func TestLinks(t *testing.T) {
 	connect := func(prev *document.Sealed, name mesh.ClusterName, td mesh.TrustDomain, confirmed time.Time) (*document.Sealed, error) {
 		b := b
 		b.TrustDomain = td
-		return document.Connect(prev, key, document.Link{Name: name, Bundle: b, Endpoint: "https://partner.test", Profile: pb.Link_HTTPS_WEB, Confirmed: confirmed}, time.Now())
+		return document.Connect(prev, key, document.Link{Name: name, Bundle: b, Endpoint: "https://partner.test", Profile: documentpb.Link_HTTPS_WEB, Confirmed: confirmed}, time.Now())
 	}
 	made, err := connect(r.Current(), "partner", "partner.test", time.Time{})
 	if trust := look("proposed", made, err); len(trust.Links)+len(trust.LinkedPEM) != 0 {

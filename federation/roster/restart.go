@@ -7,7 +7,7 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
-	catpb "isthmus.dev/isthmus/api/catalogue"
+	"isthmus.dev/isthmus/api/peer/cataloguepb"
 	"isthmus.dev/isthmus/federation/document"
 )
 
@@ -35,7 +35,7 @@ func (r *Roster) Restart(chain []*document.Sealed) error {
 
 // restartWith replaces the files of the documents folder. Callers hold r.mu.
 func (r *Roster) restartWith(chain []*document.Sealed) error {
-	all := &catpb.Documents{}
+	all := &cataloguepb.Documents{}
 	for _, s := range chain {
 		all.Chain = append(all.Chain, s.Wire())
 	}
@@ -58,7 +58,7 @@ func (r *Roster) finishRestart() error {
 	if err != nil {
 		return err
 	}
-	var all catpb.Documents
+	var all cataloguepb.Documents
 	if err := proto.Unmarshal(data, &all); err != nil {
 		return fmt.Errorf("federation documents in %s are damaged: %w", r.dir.Path(restartFile), err)
 	}

@@ -9,8 +9,8 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
-	catpb "isthmus.dev/isthmus/api/catalogue"
-	pb "isthmus.dev/isthmus/api/document"
+	"isthmus.dev/isthmus/api/peer/cataloguepb"
+	"isthmus.dev/isthmus/api/peer/documentpb"
 	"isthmus.dev/isthmus/federation/document"
 	"isthmus.dev/isthmus/mesh"
 	"isthmus.dev/isthmus/trust/ca"
@@ -23,7 +23,7 @@ func TestRestart(t *testing.T) {
 	_, old := chain(t, 5)
 	_, next := chain(t, 2)
 	last := next[len(next)-1]
-	redo := &catpb.Documents{}
+	redo := &cataloguepb.Documents{}
 	for _, d := range next {
 		redo.Chain = append(redo.Chain, d.Wire())
 	}
@@ -111,7 +111,7 @@ func newRoot(t *testing.T) document.Key {
 	must(t, err)
 	issuer, err := ca.NewRoot("fed.test", signer, time.Now())
 	must(t, err)
-	root, err := document.NewRoot(issuer.Certificate, pb.Root_PUBLISHED)
+	root, err := document.NewRoot(issuer.Certificate, documentpb.Root_PUBLISHED)
 	must(t, err)
 	return document.Key{Root: root, Signer: signer}
 }

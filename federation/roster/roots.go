@@ -3,7 +3,7 @@ package roster
 import (
 	"slices"
 
-	docpb "isthmus.dev/isthmus/api/document"
+	"isthmus.dev/isthmus/api/peer/documentpb"
 	"isthmus.dev/isthmus/federation/document"
 	"isthmus.dev/isthmus/mesh"
 )
@@ -20,7 +20,7 @@ func (r *Roster) Vouching() []document.Root {
 	tainted, seen := map[mesh.RootID]bool{}, map[mesh.RootID]bool{}
 	for _, e := range slices.Backward(held.chain) {
 		for _, root := range e.era.roots {
-			tainted[root.ID] = tainted[root.ID] || root.State == docpb.Root_TAINTED
+			tainted[root.ID] = tainted[root.ID] || root.State == documentpb.Root_TAINTED
 			if !seen[root.ID] {
 				seen[root.ID] = true
 				out = append(out, root)

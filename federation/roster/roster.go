@@ -15,7 +15,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	pb "isthmus.dev/isthmus/api/document"
+	"isthmus.dev/isthmus/api/peer/documentpb"
 	"isthmus.dev/isthmus/federation/document"
 	"isthmus.dev/isthmus/internal/bell"
 	"isthmus.dev/isthmus/mesh"
@@ -188,12 +188,12 @@ func (r *Roster) Start(chain []*document.Sealed) error {
 
 // Append adds one document. It is idempotent: a document held already is no error. One that does not follow is
 // document.ErrGap, a second truth about a version held *document.Alarm.
-func (r *Roster) Append(wire *pb.Signed) error { return r.add(wire, false) }
+func (r *Roster) Append(wire *documentpb.Signed) error { return r.add(wire, false) }
 
 // Advance is Append that also accepts a document after a gap, if [document.Skip] does.
-func (r *Roster) Advance(wire *pb.Signed) error { return r.add(wire, true) }
+func (r *Roster) Advance(wire *documentpb.Signed) error { return r.add(wire, true) }
 
-func (r *Roster) add(wire *pb.Signed, skip bool) error {
+func (r *Roster) add(wire *documentpb.Signed, skip bool) error {
 	if indexOf(r.entries(), sha256.Sum256(wire.GetPayload())) >= 0 {
 		return nil // without decoding it, and without the lock
 	}
@@ -230,7 +230,7 @@ func (r *Roster) add(wire *pb.Signed, skip bool) error {
 	return nil
 }
 
-func verify(prev *document.Sealed, wire *pb.Signed, skip bool) (*document.Sealed, error) {
+func verify(prev *document.Sealed, wire *documentpb.Signed, skip bool) (*document.Sealed, error) {
 	if skip {
 		return document.Skip(prev, wire)
 	}

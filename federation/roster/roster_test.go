@@ -13,7 +13,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	pb "isthmus.dev/isthmus/api/document"
+	"isthmus.dev/isthmus/api/peer/documentpb"
 	"isthmus.dev/isthmus/federation/document"
 	"isthmus.dev/isthmus/federation/roster"
 	"isthmus.dev/isthmus/internal/hint"
@@ -29,7 +29,7 @@ func chain(t testing.TB, further int) (document.Key, []*document.Sealed) {
 	must(t, err)
 	issuer, err := ca.NewRoot("fed.test", signer, time.Now())
 	must(t, err)
-	root, err := document.NewRoot(issuer.Certificate, pb.Root_ACTIVE)
+	root, err := document.NewRoot(issuer.Certificate, documentpb.Root_ACTIVE)
 	must(t, err)
 	key := document.Key{Root: root, Signer: signer}
 	first, err := document.Found("fed.test", key, member("east"), time.Now())
@@ -72,7 +72,7 @@ func TestAppend(t *testing.T) {
 	}
 	steps := []struct {
 		why  string
-		wire *pb.Signed
+		wire *documentpb.Signed
 		want error // nil: accepted
 		seq  uint64
 	}{

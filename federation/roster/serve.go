@@ -4,7 +4,7 @@ import (
 	"math"
 	"slices"
 
-	pb "isthmus.dev/isthmus/api/document"
+	"isthmus.dev/isthmus/api/peer/documentpb"
 	"isthmus.dev/isthmus/federation/document"
 )
 
@@ -36,7 +36,7 @@ func (r *Roster) Marks() (out [][32]byte) {
 // Since gives the documents that a peer lacks whose present one has version v and whose marks are given, at most max bytes of
 // them and at least one: those after the newest mark that is held here, be they newer than what the peer has or others.
 // The result has gaps where documents are no longer retained.
-func (r *Roster) Since(v document.Version, marks [][32]byte, max int) []*pb.Signed {
+func (r *Roster) Since(v document.Version, marks [][32]byte, max int) []*documentpb.Signed {
 	chain := r.entries()
 	from, marked := afterMarks(chain, marks)
 	if !marked {
@@ -50,7 +50,7 @@ func (r *Roster) Since(v document.Version, marks [][32]byte, max int) []*pb.Sign
 
 // Shortcut is Since without a limit, for a peer that uses [Roster.Advance]. If the peer lacks many documents, it omits
 // those that can be skipped.
-func (r *Roster) Shortcut(v document.Version, marks [][32]byte) []*pb.Signed {
+func (r *Roster) Shortcut(v document.Version, marks [][32]byte) []*documentpb.Signed {
 	chain := r.entries()
 	from, marked := afterMarks(chain, marks)
 	if !marked {
@@ -97,14 +97,14 @@ func after(chain []entry, v document.Version) int {
 
 // ChainAfter gives the documents after version v, oldest first, at most max bytes of them and at least one: what a peer
 // that lags needs. If v is from before what is kept, it begins with the oldest document there is.
-func (r *Roster) ChainAfter(v document.Version, max int) []*pb.Signed {
+func (r *Roster) ChainAfter(v document.Version, max int) []*documentpb.Signed {
 	chain := r.entries()
 	return r.fit(chain[after(chain, v):], max)
 }
 
 // fit gives the first documents that have max bytes together, and at least one if there is one. It omits a document that
 // was dropped meanwhile.
-func (r *Roster) fit(chain []entry, max int) (out []*pb.Signed) {
+func (r *Roster) fit(chain []entry, max int) (out []*documentpb.Signed) {
 	size := 0
 	for _, e := range chain {
 		if size += e.size; size > max && len(out) > 0 {
@@ -119,7 +119,7 @@ func (r *Roster) fit(chain []entry, max int) (out []*pb.Signed) {
 
 // Tail gives the newest documents, oldest first, as many as fit into max bytes and at least the present one: what a
 // joiner starts from. It has no gap.
-func (r *Roster) Tail(max int) (out []*pb.Signed) {
+func (r *Roster) Tail(max int) (out []*documentpb.Signed) {
 	chain := r.entries()
 	for _, e := range slices.Backward(chain[len(chain)-min(fitting(chain, max), unbroken(chain)):]) {
 		wire, err := r.read(e)

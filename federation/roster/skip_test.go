@@ -12,7 +12,7 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
-	pb "isthmus.dev/isthmus/api/document"
+	"isthmus.dev/isthmus/api/peer/documentpb"
 	"isthmus.dev/isthmus/federation/document"
 	"isthmus.dev/isthmus/federation/roster"
 	"isthmus.dev/isthmus/mesh"
@@ -200,32 +200,32 @@ func TestSkipsThatAreRejected(t *testing.T) {
 	for _, test := range []struct {
 		why string
 		// build extends the history that is held, and returns the document that is offered.
-		build func(held *history) *pb.Signed
+		build func(held *history) *documentpb.Signed
 	}{
-		{"over a rotation", func(h *history) *pb.Signed { return h.fork().rotate(false).join("a", 2).last().Wire() }},
-		{"over the start of a term", func(h *history) *pb.Signed { return h.fork().restore("east").join("a", 2).last().Wire() }},
-		{"to the start of a term", func(h *history) *pb.Signed { return h.fork().join("a", 2).restore("c0").last().Wire() }},
-		{"signed by an unknown key", func(h *history) *pb.Signed {
+		{"over a rotation", func(h *history) *documentpb.Signed { return h.fork().rotate(false).join("a", 2).last().Wire() }},
+		{"over the start of a term", func(h *history) *documentpb.Signed { return h.fork().restore("east").join("a", 2).last().Wire() }},
+		{"to the start of a term", func(h *history) *documentpb.Signed { return h.fork().join("a", 2).restore("c0").last().Wire() }},
+		{"signed by an unknown key", func(h *history) *documentpb.Signed {
 			forged := h.fork()
 			forged.key.Signer = newRoot(t).Signer
 			return forged.join("a", 3).last().Wire()
 		}},
-		{"signed by a retired root", func(h *history) *pb.Signed {
+		{"signed by a retired root", func(h *history) *documentpb.Signed {
 			forged := h.fork().join("a", 40)
 			h.rotate(false)
 			return forged.last().Wire()
 		}},
-		{"to a branch without the eviction", func(h *history) *pb.Signed {
+		{"to a branch without the eviction", func(h *history) *documentpb.Signed {
 			other := h.fork().join("a", 3)
 			h.evict("c0")
 			return other.last().Wire()
 		}},
-		{"to another restore of the same member", func(h *history) *pb.Signed {
+		{"to another restore of the same member", func(h *history) *documentpb.Signed {
 			other := h.fork().evict("c2").restore("c0").join("a", 5)
 			h.restore("c0").evict("c2")
 			return other.last().Wire()
 		}},
-		{"to the next version of another branch", func(h *history) *pb.Signed {
+		{"to the next version of another branch", func(h *history) *documentpb.Signed {
 			other := h.fork().evict("c0").evict("c1")
 			h.evict("c1")
 			return other.last().Wire()

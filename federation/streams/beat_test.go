@@ -8,18 +8,18 @@ import (
 	"google.golang.org/grpc/encoding"
 	"google.golang.org/protobuf/proto"
 
-	pb "isthmus.dev/isthmus/api/catalogue"
-	"isthmus.dev/isthmus/api/rpc/syncrpc"
+	"isthmus.dev/isthmus/api/peer/cataloguepb"
+	"isthmus.dev/isthmus/api/rpc/peerrpc"
 	"isthmus.dev/isthmus/mesh"
 )
 
 func TestHeartbeatsFollowTheSubscribersInterest(t *testing.T) {
 	for what, test := range map[string]struct {
-		interest     *pb.Interest
+		interest     *cataloguepb.Interest
 		beats, whole int // in 50 s, after the first
 	}{
-		"an importer": {&pb.Interest{Imports: true}, 50, 0},
-		"a neighbour": {&pb.Interest{Notices: true}, 2, 0},
+		"an importer": {&cataloguepb.Interest{Imports: true}, 50, 0},
+		"a neighbour": {&cataloguepb.Interest{Notices: true}, 2, 0},
 	} {
 		t.Run(what, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
@@ -37,9 +37,9 @@ func TestHeartbeatsFollowTheSubscribersInterest(t *testing.T) {
 					t.Fatal(err)
 				}
 				defer func() { _ = client.Close() }()
-				stream, err := syncrpc.NewSyncClient(client).Subscribe(t.Context())
+				stream, err := peerrpc.NewSyncClient(client).Subscribe(t.Context())
 				if err == nil {
-					err = stream.Send(&pb.SubscribeRequest{Kind: &pb.SubscribeRequest_Hello{Hello: &pb.Hello{Interest: test.interest}}})
+					err = stream.Send(&cataloguepb.SubscribeRequest{Kind: &cataloguepb.SubscribeRequest_Hello{Hello: &cataloguepb.Hello{Interest: test.interest}}})
 				}
 				if err != nil {
 					t.Fatal(err)

@@ -6,8 +6,8 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
-	auditpb "isthmus.dev/isthmus/api/audit"
-	pb "isthmus.dev/isthmus/api/catalogue"
+	"isthmus.dev/isthmus/api/peer/auditpb"
+	"isthmus.dev/isthmus/api/peer/cataloguepb"
 	"isthmus.dev/isthmus/federation/audit"
 	"isthmus.dev/isthmus/mesh"
 )
@@ -59,7 +59,7 @@ func (s *stream) sendDocumentsAndKept() error {
 	}
 	if file != nil && !bytes.Equal(file, s.recovery) {
 		s.recovery = file
-		if err := s.grpc.Send(&pb.SubscribeResponse{Kind: &pb.SubscribeResponse_Recovery{Recovery: &pb.Recovery{File: file}}}); err != nil {
+		if err := s.grpc.Send(&cataloguepb.SubscribeResponse{Kind: &cataloguepb.SubscribeResponse_Recovery{Recovery: &cataloguepb.Recovery{File: file}}}); err != nil {
 			return err
 		}
 	}
@@ -69,7 +69,7 @@ func (s *stream) sendDocumentsAndKept() error {
 			break
 		}
 		*s.audit = end
-		if err := s.grpc.Send(&pb.SubscribeResponse{Kind: &pb.SubscribeResponse_Audit{Audit: entries}}); err != nil {
+		if err := s.grpc.Send(&cataloguepb.SubscribeResponse{Kind: &cataloguepb.SubscribeResponse_Audit{Audit: entries}}); err != nil {
 			return err
 		}
 	}
@@ -86,7 +86,7 @@ func (s *stream) askedFor(w *auditpb.AuditMark) error {
 }
 
 // keep takes what came beside documents; false: m is something else.
-func (s *session) keep(m *pb.SubscribeResponse) (taken bool, err error) {
+func (s *session) keep(m *cataloguepb.SubscribeResponse) (taken bool, err error) {
 	keep := s.subscriber.config.Keep
 	switch recovery, entries := m.GetRecovery(), m.GetAudit(); {
 	case recovery == nil && entries == nil:
@@ -95,7 +95,7 @@ func (s *session) keep(m *pb.SubscribeResponse) (taken bool, err error) {
 	case recovery != nil:
 		keep.Recovery(s.name, recovery.File)
 	case !keep.Entries(s.name, entries):
-		return true, s.stream.Send(&pb.SubscribeRequest{Kind: &pb.SubscribeRequest_Audit{Audit: headToWire(keep.Head())}})
+		return true, s.stream.Send(&cataloguepb.SubscribeRequest{Kind: &cataloguepb.SubscribeRequest_Audit{Audit: headToWire(keep.Head())}})
 	}
 	return true, nil
 }

@@ -9,7 +9,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	auditpb "isthmus.dev/isthmus/api/audit"
+	"isthmus.dev/isthmus/api/peer/auditpb"
 	"isthmus.dev/isthmus/federation/audit"
 	"isthmus.dev/isthmus/mesh"
 )

@@ -10,7 +10,7 @@ import (
 	"strings"
 	"time"
 
-	pb "isthmus.dev/isthmus/api/catalogue"
+	"isthmus.dev/isthmus/api/peer/cataloguepb"
 	"isthmus.dev/isthmus/federation/catalog"
 	"isthmus.dev/isthmus/internal/atomicfile"
 )
@@ -61,7 +61,7 @@ func (d disk) write(name string, h *catalog.Holding, durable bool) (err error) {
 }
 
 // read gives one catalogue, not verified. A missing one is fs.ErrNotExist.
-func (d disk) read(name string) (*pb.Snapshot, error) {
+func (d disk) read(name string) (*cataloguepb.Snapshot, error) {
 	path := filepath.Join(d.path, name)
 	f, err := os.Open(path)
 	if err != nil {

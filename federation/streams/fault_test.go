@@ -11,8 +11,8 @@ import (
 	"google.golang.org/grpc/encoding"
 	"google.golang.org/grpc/mem"
 
-	pb "isthmus.dev/isthmus/api/catalogue"
-	"isthmus.dev/isthmus/api/document"
+	"isthmus.dev/isthmus/api/peer/cataloguepb"
+	"isthmus.dev/isthmus/api/peer/documentpb"
 	"isthmus.dev/isthmus/federation/catalog"
 	"isthmus.dev/isthmus/mesh"
 )
@@ -75,7 +75,7 @@ func (faulty) Unmarshal(mem.BufferSlice, any) error { panic("a fault") }
 // broken is a stream whose message makes the decoder panic.
 type broken struct{ server }
 
-func (broken) Recv() (*pb.SubscribeRequest, error) { panic("a fault") }
+func (broken) Recv() (*cataloguepb.SubscribeRequest, error) { panic("a fault") }
 
 func TestPanicsAreErrors(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
@@ -120,7 +120,7 @@ func TestPanicEndsOneStream(t *testing.T) {
 		settle(time.Second)
 		faults := 0
 		take := a.takeDocuments
-		a.subscriber.config.Documents = func(from mesh.ClusterName, chain []*document.Signed) error {
+		a.subscriber.config.Documents = func(from mesh.ClusterName, chain []*documentpb.Signed) error {
 			if faults++; faults == 1 {
 				panic("a fault")
 			}

@@ -7,7 +7,7 @@ import (
 
 	"golang.org/x/time/rate"
 
-	pb "isthmus.dev/isthmus/api/catalogue"
+	"isthmus.dev/isthmus/api/peer/cataloguepb"
 	"isthmus.dev/isthmus/mesh"
 )
 
@@ -62,11 +62,11 @@ func (s *session) startFetcher() (stop func()) {
 
 // documents handles announcements and documents, and parks messages that have to wait for a document. It reports
 // whether it has consumed m.
-func (s *session) documents(ctx context.Context, m *pb.SubscribeResponse) (taken bool, err error) {
+func (s *session) documents(ctx context.Context, m *cataloguepb.SubscribeResponse) (taken bool, err error) {
 	switch k := m.GetKind().(type) {
-	case *pb.SubscribeResponse_Announcement:
+	case *cataloguepb.SubscribeResponse_Announcement:
 		s.announced(k.Announcement)
-	case *pb.SubscribeResponse_Documents:
+	case *cataloguepb.SubscribeResponse_Documents:
 		if err := s.takeDocuments(k.Documents); err != nil {
 			return true, err
 		}
@@ -78,7 +78,7 @@ func (s *session) documents(ctx context.Context, m *pb.SubscribeResponse) (taken
 	return true, s.followDocuments(ctx)
 }
 
-func (s *session) announced(a *pb.Announcement) {
+func (s *session) announced(a *cataloguepb.Announcement) {
 	f, now := s.fetcher, time.Now()
 	wait := min(time.Duration(a.GetWaitMs())*time.Millisecond, 2*offerWait)
 	next := offer{documentFromWire(a.GetDocument()), now.Add(wait)}
@@ -93,7 +93,7 @@ func (s *session) announced(a *pb.Announcement) {
 func (o offer) needed(have DocumentVersion) bool { return o.version.Seq != 0 && have.Needs(o.version) }
 
 // takeDocuments stores documents, whether they were pushed or fetched.
-func (s *session) takeDocuments(d *pb.Documents) error {
+func (s *session) takeDocuments(d *cataloguepb.Documents) error {
 	f, turn := s.fetcher, &s.subscriber.turn
 	defer turn.wakeAll()
 	if err := s.subscriber.config.Documents(s.name, d.GetChain()); err != nil {
@@ -148,11 +148,11 @@ func (s *session) followDocuments(ctx context.Context) error {
 func (s *session) fetch(a attempt) error {
 	s.fetcher.asking = &a
 	s.fetcher.limit.Allow()
-	request := &pb.Fetch{Have: documentToWire(a.have)}
+	request := &cataloguepb.Fetch{Have: documentToWire(a.have)}
 	for _, mark := range s.subscriber.config.Marks() {
 		request.Marks = append(request.Marks, mark[:]...)
 	}
-	return s.stream.Send(&pb.SubscribeRequest{Kind: &pb.SubscribeRequest_Fetch{Fetch: request}})
+	return s.stream.Send(&cataloguepb.SubscribeRequest{Kind: &cataloguepb.SubscribeRequest_Fetch{Fetch: request}})
 }
 
 // earlier treats the zero time as never.

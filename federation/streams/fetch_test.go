@@ -8,9 +8,9 @@ import (
 	"testing/synctest"
 	"time"
 
-	pb "isthmus.dev/isthmus/api/catalogue"
-	"isthmus.dev/isthmus/api/document"
-	"isthmus.dev/isthmus/api/rpc/syncrpc"
+	"isthmus.dev/isthmus/api/peer/cataloguepb"
+	"isthmus.dev/isthmus/api/peer/documentpb"
+	"isthmus.dev/isthmus/api/rpc/peerrpc"
 	"isthmus.dev/isthmus/federation/tunnel"
 	"isthmus.dev/isthmus/mesh"
 )
@@ -48,7 +48,7 @@ func (n *node) claim(seq uint64) {
 
 // stall makes a node hang on every fetch until the test ends.
 func stall(n *node) {
-	n.shortcut = func(DocumentVersion, [][32]byte) []*document.Signed {
+	n.shortcut = func(DocumentVersion, [][32]byte) []*documentpb.Signed {
 		<-n.t.Context().Done()
 		return nil
 	}
@@ -134,9 +134,9 @@ func TestOldSubscriberIsRejectedByName(t *testing.T) {
 			t.Fatal(err)
 		}
 		defer func() { _ = client.Close() }()
-		stream, err := syncrpc.NewSyncClient(client).Subscribe(t.Context())
+		stream, err := peerrpc.NewSyncClient(client).Subscribe(t.Context())
 		if err == nil {
-			err = stream.Send(&pb.SubscribeRequest{Kind: &pb.SubscribeRequest_Hello{Hello: &pb.Hello{}}})
+			err = stream.Send(&cataloguepb.SubscribeRequest{Kind: &cataloguepb.SubscribeRequest_Hello{Hello: &cataloguepb.Hello{}}})
 		}
 		if err == nil {
 			_, err = stream.Recv()

@@ -17,14 +17,14 @@ import (
 
 	"google.golang.org/grpc"
 
-	"isthmus.dev/isthmus/api/document"
-	"isthmus.dev/isthmus/api/rpc/syncrpc"
+	"isthmus.dev/isthmus/api/peer/documentpb"
+	"isthmus.dev/isthmus/api/rpc/peerrpc"
 	"isthmus.dev/isthmus/federation/catalog"
-	"isthmus.dev/isthmus/federation/internal/testca"
+	"isthmus.dev/isthmus/federation/federationtest"
 	"isthmus.dev/isthmus/federation/tunnel"
-	"isthmus.dev/isthmus/internal/simnet"
 	"isthmus.dev/isthmus/mesh"
 	"isthmus.dev/isthmus/rule"
+	"isthmus.dev/isthmus/test/kit/simnet"
 	"isthmus.dev/isthmus/trust/anchor"
 )
 
@@ -38,14 +38,14 @@ const (
 type federation struct {
 	t   *testing.T
 	net *simnet.Network
-	ca  *testca.CA
+	ca  *federationtest.CA
 
 	mu      sync.Mutex // guards members
 	members []mesh.Member
 }
 
 func newFederation(t *testing.T) *federation {
-	f := &federation{t: t, net: simnet.New(), ca: testca.New(t)}
+	f := &federation{t: t, net: simnet.New(), ca: federationtest.New(t)}
 	f.net.SetDelay(10 * time.Millisecond)
 	f.set(member(east, 1, "shop"), member(west, 2, "shop"))
 	return f
@@ -71,7 +71,7 @@ func (f *federation) trust(self mesh.ClusterName) func() *mesh.Trust {
 	return func() *mesh.Trust {
 		f.mu.Lock()
 		defer f.mu.Unlock()
-		return &mesh.Trust{Federation: testca.Federation, Self: self, Members: slices.Clone(f.members)}
+		return &mesh.Trust{Federation: federationtest.Federation, Self: self, Members: slices.Clone(f.members)}
 	}
 }
 
@@ -97,14 +97,14 @@ type node struct {
 	stop       func()
 	kept       *Kept
 	keeper     *Keep
-	shortcut   func(DocumentVersion, [][32]byte) []*document.Signed
+	shortcut   func(DocumentVersion, [][32]byte) []*documentpb.Signed
 
 	mu        sync.Mutex // guards everything below
 	remote    map[mesh.ClusterName]*mesh.Catalogue
 	synced    bool
 	updates   int
 	document  DocumentVersion
-	chain     []*document.Signed
+	chain     []*documentpb.Signed
 	documents []string // payloads received
 	keep      bool     // received documents do not replace the own one
 }
@@ -168,7 +168,7 @@ func (n *node) start() {
 		t.Fatal(err)
 	}
 	g := grpc.NewServer(ServerOptions(nil)...)
-	syncrpc.RegisterSyncServer(g, n.publisher)
+	peerrpc.RegisterSyncServer(g, n.publisher)
 	ctx, cancel := context.WithCancel(context.Background())
 	var running sync.WaitGroup
 	running.Go(func() { server.Serve(ctx, l) })
@@ -187,7 +187,7 @@ func (n *node) start() {
 	t.Cleanup(n.stop)
 }
 
-func (n *node) chainAfter(v DocumentVersion, _ [][32]byte) []*document.Signed {
+func (n *node) chainAfter(v DocumentVersion, _ [][32]byte) []*documentpb.Signed {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	after := min(int(v.Seq), len(n.chain))
@@ -200,13 +200,13 @@ func (n *node) chainAfter(v DocumentVersion, _ [][32]byte) []*document.Signed {
 // issue adds a document to the node's chain.
 func (n *node) issue(payload string) {
 	n.mu.Lock()
-	n.chain = append(n.chain, &document.Signed{Payload: []byte(payload)})
+	n.chain = append(n.chain, &documentpb.Signed{Payload: []byte(payload)})
 	n.document = DocumentVersion{Term: 1, Seq: uint64(len(n.chain))}
 	n.mu.Unlock()
 	n.publisher.DocumentChanged()
 }
 
-func (n *node) takeDocuments(_ mesh.ClusterName, chain []*document.Signed) error {
+func (n *node) takeDocuments(_ mesh.ClusterName, chain []*documentpb.Signed) error {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	for _, d := range chain {

@@ -6,7 +6,7 @@ import (
 	"time"
 )
 
-// The member has lost its state, and has not started again yet. peers.TestRejoinWithdrawsNoService covers a new key.
+// The member has lost its state, and has not started again yet. federation.TestRejoinWithdrawsNoService covers a new key.
 func TestCatalogueFromBeforeARejoinStaysUntil(t *testing.T) {
 	for what, test := range map[string]struct {
 		then      func(f *federation, importer *node)

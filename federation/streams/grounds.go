@@ -7,7 +7,6 @@ import (
 	"time"
 
 	"isthmus.dev/isthmus/federation/catalog"
-	"isthmus.dev/isthmus/federation/internal/memberindex"
 	"isthmus.dev/isthmus/mesh"
 )
 
@@ -29,7 +28,7 @@ func (g grounds) equal(o grounds) bool {
 
 // directory holds what a subscriber derives from the document once for all members.
 type directory struct {
-	members memberindex.Index
+	members mesh.MemberIndex
 
 	mu   sync.Mutex // guards the fields below
 	of   *mesh.Trust

@@ -8,9 +8,9 @@ import (
 	"testing/synctest"
 	"time"
 
-	"isthmus.dev/isthmus/api/document"
+	"isthmus.dev/isthmus/api/peer/documentpb"
 	"isthmus.dev/isthmus/federation/catalog"
-	"isthmus.dev/isthmus/federation/internal/testca"
+	"isthmus.dev/isthmus/federation/federationtest"
 	"isthmus.dev/isthmus/mesh"
 	"isthmus.dev/isthmus/trust/anchor"
 )
@@ -27,7 +27,7 @@ func TestOnlyAffectedCataloguesAreVerifiedAgain(t *testing.T) {
 		{"the member moves", func(t *mesh.Trust, _ keys) { t.Members[1].Gateways = nil }, false},
 		{"its grant", func(t *mesh.Trust, _ keys) { t.Members[1].Namespaces = nil }, true},
 		{"its incarnation", func(t *mesh.Trust, _ keys) { t.Members[1].Incarnation++ }, true},
-		{"its key", func(_ *mesh.Trust, k keys) { k[mesh.TrustDomainOf(west, testca.Federation)] = [][32]byte{{1}} }, true},
+		{"its key", func(_ *mesh.Trust, k keys) { k[mesh.TrustDomainOf(west, federationtest.Federation)] = [][32]byte{{1}} }, true},
 		{"the roots", func(t *mesh.Trust, _ keys) { t.Roots = []mesh.RootID{{1}} }, true},
 		{"its certificate expires", func(*mesh.Trust, keys) { time.Sleep(365 * 24 * time.Hour) }, true},
 	} {
@@ -40,14 +40,14 @@ func TestOnlyAffectedCataloguesAreVerifiedAgain(t *testing.T) {
 					Keys: func() keys { return trusted }, Document: func() DocumentVersion { return DocumentVersion{} },
 					Dial:      func(context.Context, mesh.ClusterName) (net.Conn, error) { return nil, net.ErrClosed },
 					Send:      func(context.Context, ...mesh.Update) error { return nil },
-					Documents: func(mesh.ClusterName, []*document.Signed) error { return nil },
+					Documents: func(mesh.ClusterName, []*documentpb.Signed) error { return nil },
 				})
 				if err != nil {
 					t.Fatal(err)
 				}
 				leaf := f.ca.Leaf(west, mesh.PathCatalog)
 				version := mesh.CatalogueVersion{Incarnation: 2, Revision: 1, Sequence: 1}
-				signed, err := catalog.Sign(catalog.Draft{Cluster: west, Federation: testca.Federation, Version: version},
+				signed, err := catalog.Sign(catalog.Draft{Cluster: west, Federation: federationtest.Federation, Version: version},
 					exporting(west, service("reviews", 1)), catalog.Signer{Key: leaf.PrivateKey.(crypto.Signer), Chain: leaf.Certificate})
 				if err == nil {
 					err = s.disk.write(string(west), signed, false)

@@ -7,10 +7,10 @@ import (
 	"math"
 	"time"
 
-	pb "isthmus.dev/isthmus/api/catalogue"
+	"isthmus.dev/isthmus/api/peer/cataloguepb"
 	"isthmus.dev/isthmus/federation/catalog"
-	"isthmus.dev/isthmus/federation/internal/streamplan"
-	"isthmus.dev/isthmus/internal/peering"
+	"isthmus.dev/isthmus/federation/streams/peering"
+	"isthmus.dev/isthmus/federation/streams/streamplan"
 	"isthmus.dev/isthmus/mesh"
 )
 
@@ -139,8 +139,8 @@ func (p *subscription) failed(ctx context.Context, t turn, err error) {
 	}
 }
 
-func interestOf(want streamplan.Want) *pb.Interest {
-	return &pb.Interest{Imports: want.Imports, Notices: want.Notices}
+func interestOf(want streamplan.Want) *cataloguepb.Interest {
+	return &cataloguepb.Interest{Imports: want.Imports, Notices: want.Notices}
 }
 
 // replan tells the publisher what this cluster needs now.
@@ -157,7 +157,7 @@ func (s *session) replan() error {
 	if want.Imports && !before.Imports {
 		s.period, s.progressed = 0, time.Now() // the publisher responds with a heartbeat
 	}
-	return s.stream.Send(&pb.SubscribeRequest{Kind: &pb.SubscribeRequest_Interest{Interest: interestOf(want)}})
+	return s.stream.Send(&cataloguepb.SubscribeRequest{Kind: &cataloguepb.SubscribeRequest_Interest{Interest: interestOf(want)}})
 }
 
 // superfluous reports whether no stream is wanted, and the catalogue of the publisher's last heartbeat is here.
@@ -166,7 +166,7 @@ func (s *session) superfluous() bool {
 }
 
 // finish ends the stream after the publisher has read everything, the last acknowledgement in particular.
-func (s *session) finish(ctx context.Context, messages <-chan *pb.SubscribeResponse, ended <-chan error) error {
+func (s *session) finish(ctx context.Context, messages <-chan *cataloguepb.SubscribeResponse, ended <-chan error) error {
 	s.finished(ctx)
 	_ = s.stream.CloseSend() // it never fails
 	for limit := time.After(Lost); ; {

@@ -6,7 +6,7 @@ import (
 	"golang.org/x/time/rate"
 	"google.golang.org/protobuf/proto"
 
-	pb "isthmus.dev/isthmus/api/catalogue"
+	"isthmus.dev/isthmus/api/peer/cataloguepb"
 )
 
 // Limits on the messages of one member other than catalogues, which have their own. A message costs one token, one more
@@ -18,7 +18,7 @@ const (
 )
 
 // pace waits until the member may send m. The stream is not read meanwhile, so the sender waits too.
-func pace(ctx context.Context, limit *rate.Limiter, m *pb.SubscribeResponse) error {
+func pace(ctx context.Context, limit *rate.Limiter, m *cataloguepb.SubscribeResponse) error {
 	if m.GetSnapshot() != nil || m.GetDelta() != nil {
 		return nil
 	}

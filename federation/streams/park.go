@@ -8,7 +8,7 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
-	pb "isthmus.dev/isthmus/api/catalogue"
+	"isthmus.dev/isthmus/api/peer/cataloguepb"
 	"isthmus.dev/isthmus/federation/catalog"
 )
 
@@ -28,7 +28,7 @@ type parked struct {
 }
 
 type parkedMessage struct {
-	message *pb.SubscribeResponse
+	message *cataloguepb.SubscribeResponse
 	size    int
 	needs   offer
 	until   time.Time
@@ -44,7 +44,7 @@ func (p *parked) expiry() time.Time {
 
 // park reports whether m has to wait, and stores it if so. A catalogue under the signer of the one held needs no new
 // document, so endpoint changes do not wait for one.
-func (s *session) park(m *pb.SubscribeResponse) bool {
+func (s *session) park(m *cataloguepb.SubscribeResponse) bool {
 	p := &s.fetcher.parked
 	manifest := manifestOf(m)
 	if p.releasing || manifest == nil && m.GetRecovery() == nil && m.GetAudit() == nil {
@@ -61,7 +61,7 @@ func (s *session) park(m *pb.SubscribeResponse) bool {
 	return true
 }
 
-func manifestOf(m *pb.SubscribeResponse) *pb.SignedManifest {
+func manifestOf(m *cataloguepb.SubscribeResponse) *cataloguepb.SignedManifest {
 	if snapshot := m.GetSnapshot(); snapshot != nil {
 		return snapshot.GetManifest()
 	}
@@ -69,7 +69,7 @@ func manifestOf(m *pb.SubscribeResponse) *pb.SignedManifest {
 }
 
 // knowsSigner reports whether a manifest has the certificates of the catalogue held. A partial one then omits them.
-func (s *session) knowsSigner(m *pb.SignedManifest) bool {
+func (s *session) knowsSigner(m *cataloguepb.SignedManifest) bool {
 	return s.held != nil && (len(m.GetChain()) == 0 || slices.EqualFunc(m.GetChain(), s.held.Manifest.GetChain(), bytes.Equal))
 }
 

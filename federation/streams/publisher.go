@@ -10,16 +10,14 @@ import (
 	"sync"
 	"time"
 
-	pb "isthmus.dev/isthmus/api/catalogue"
-	"isthmus.dev/isthmus/api/document"
-	"isthmus.dev/isthmus/api/rpc/syncrpc"
+	"isthmus.dev/isthmus/api/peer/cataloguepb"
+	"isthmus.dev/isthmus/api/peer/documentpb"
+	"isthmus.dev/isthmus/api/rpc/peerrpc"
 	"isthmus.dev/isthmus/federation/catalog"
-	"isthmus.dev/isthmus/federation/internal/edition"
-	"isthmus.dev/isthmus/federation/internal/memberindex"
-	"isthmus.dev/isthmus/federation/internal/streamplan"
+	"isthmus.dev/isthmus/federation/streams/streamplan"
 	"isthmus.dev/isthmus/federation/tunnel"
 	"isthmus.dev/isthmus/internal/bell"
-	"isthmus.dev/isthmus/internal/pmap"
+	"isthmus.dev/isthmus/internal/immutable"
 	"isthmus.dev/isthmus/mesh"
 	"isthmus.dev/isthmus/trust/anchor"
 )
@@ -33,7 +31,7 @@ const history = 8
 // publication is a published catalogue, and the form from which each subscriber gets its part.
 type publication struct {
 	holding *catalog.Holding
-	edition *edition.Edition
+	edition *catalog.Edition
 }
 
 // PublisherConfig configures a Publisher.
@@ -54,9 +52,9 @@ type PublisherConfig struct {
 	// that very version has another hash, the chain begins with it: the peer has to learn that there are two.
 	Document func() DocumentVersion
 	// Marks are those of the peer's hello, see [SubscriberConfig].Marks.
-	ChainAfter func(v DocumentVersion, marks [][32]byte) []*document.Signed
+	ChainAfter func(v DocumentVersion, marks [][32]byte) []*documentpb.Signed
 	// Shortcut is ChainAfter for subscribers that can skip documents. Nil: ChainAfter serves them too.
-	Shortcut func(v DocumentVersion, marks [][32]byte) []*document.Signed
+	Shortcut func(v DocumentVersion, marks [][32]byte) []*documentpb.Signed
 	// Subscribed, if not nil, is told when a member opens a stream: it is up, so the own stream to it may be tried at
 	// once ([Subscriber.Nudge]). It must not wait.
 	Subscribed func(mesh.ClusterName)
@@ -84,11 +82,11 @@ func (c *PublisherConfig) Validate() error {
 
 // Publisher keeps this cluster's catalogue and serves syncrpc.Sync. Its methods may be called from any goroutine.
 type Publisher struct {
-	syncrpc.UnimplementedSyncServer
+	peerrpc.UnimplementedSyncServer
 	config PublisherConfig
 	disk   disk
 
-	members memberindex.Index
+	members mesh.MemberIndex
 
 	publishing sync.Mutex // one publication at a time; taken before mu
 
@@ -99,7 +97,7 @@ type Publisher struct {
 	// to be the same.
 	loaded *catalog.Holding
 	// known is what the catalogue of before the restart says of its services.
-	known pmap.Map[mesh.ServiceName, catalog.Known]
+	known immutable.Map[mesh.ServiceName, catalog.Known]
 	work  catalog.Work
 	// recent are the published catalogues, the present one last.
 	recent []publication
@@ -146,7 +144,7 @@ func (p *Publisher) Load() error {
 		return nil
 	}
 	var v mesh.CatalogueVersion
-	var known pmap.Map[mesh.ServiceName, catalog.Known]
+	var known immutable.Map[mesh.ServiceName, catalog.Known]
 	if err == nil {
 		v, known, err = catalog.Recorded(s)
 	}
@@ -176,7 +174,7 @@ func (p *Publisher) self() (catalog.Exporter, bool) {
 
 // Known is what the catalogue of before the restart says of its services ([catalog.View].Known); empty before
 // [Publisher.Load].
-func (p *Publisher) Known() pmap.Map[mesh.ServiceName, catalog.Known] {
+func (p *Publisher) Known() immutable.Map[mesh.ServiceName, catalog.Known] {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	return p.known
@@ -245,7 +243,7 @@ func (p *Publisher) take(h *catalog.Holding, signer catalog.Signer) error {
 	if p.Published() == h {
 		return nil
 	}
-	e, err := edition.New(h.Wire(), catalog.VersionToWire(h.Version()), signer.Key)
+	e, err := catalog.NewEdition(h.Wire(), catalog.VersionToWire(h.Version()), signer.Key)
 	if err != nil {
 		return fmt.Errorf("publish catalogue: %w", err)
 	}
@@ -283,7 +281,7 @@ func (p *Publisher) Forget() error {
 	p.publishing.Lock()
 	defer p.publishing.Unlock()
 	p.mu.Lock()
-	p.recorded, p.loaded, p.recent, p.known = mesh.CatalogueVersion{}, nil, nil, pmap.Map[mesh.ServiceName, catalog.Known]{}
+	p.recorded, p.loaded, p.recent, p.known = mesh.CatalogueVersion{}, nil, nil, immutable.Map[mesh.ServiceName, catalog.Known]{}
 	p.wake()
 	p.mu.Unlock()
 	return p.disk.remove(ownFile)
@@ -315,7 +313,7 @@ func (p *Publisher) look() (*catalog.Holding, <-chan struct{}) {
 }
 
 // find gives a remembered catalogue; nil if there is none of that version.
-func (p *Publisher) find(v mesh.CatalogueVersion) *edition.Edition {
+func (p *Publisher) find(v mesh.CatalogueVersion) *catalog.Edition {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	for _, r := range p.recent {
@@ -328,7 +326,7 @@ func (p *Publisher) find(v mesh.CatalogueVersion) *edition.Edition {
 
 // believe takes a manifest of this cluster that a peer holds. Where it is genuine and above the present version, the
 // same services are published above it: the record of it was lost.
-func (p *Publisher) believe(signed *pb.SignedManifest) error {
+func (p *Publisher) believe(signed *cataloguepb.SignedManifest) error {
 	p.publishing.Lock()
 	defer p.publishing.Unlock()
 	self, ok := p.self()

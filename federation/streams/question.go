@@ -3,7 +3,7 @@ package streams
 import (
 	"context"
 
-	pb "isthmus.dev/isthmus/api/catalogue"
+	"isthmus.dev/isthmus/api/peer/cataloguepb"
 	"isthmus.dev/isthmus/mesh"
 	"isthmus.dev/isthmus/rule"
 )
@@ -67,11 +67,11 @@ func (s *stream) sendQuestion() error {
 		return nil
 	}
 	s.asked = number
-	return s.grpc.Send(&pb.SubscribeResponse{Kind: &pb.SubscribeResponse_Question{Question: &pb.Question{Number: number}}})
+	return s.grpc.Send(&cataloguepb.SubscribeResponse{Kind: &cataloguepb.SubscribeResponse_Question{Question: &cataloguepb.Question{Number: number}}})
 }
 
 // answerFrom takes an answer.
-func (s *stream) answerFrom(w *pb.Acceptances) {
+func (s *stream) answerFrom(w *cataloguepb.Acceptances) {
 	a := Answer{More: w.GetMore() || len(w.GetRules()) > maxAcceptances}
 	for _, r := range w.GetRules()[:min(len(w.GetRules()), maxAcceptances)] {
 		a.Rules = append(a.Rules, rule.Acceptance{
@@ -88,11 +88,11 @@ func (s *stream) answerFrom(w *pb.Acceptances) {
 }
 
 // reply answers the exporter's question.
-func (s *session) reply(q *pb.Question) error {
+func (s *session) reply(q *cataloguepb.Question) error {
 	if s.subscriber.config.Accepted == nil || !s.questions.Allow() {
 		return nil
 	}
-	out := &pb.Acceptances{Question: q.GetNumber()}
+	out := &cataloguepb.Acceptances{Question: q.GetNumber()}
 	for _, a := range s.subscriber.config.Accepted(s.name) {
 		if a.Accepted && a.Reason == "" {
 			continue
@@ -100,9 +100,9 @@ func (s *session) reply(q *pb.Question) error {
 		if out.More = len(out.Rules) == maxAcceptances; out.More {
 			break
 		}
-		out.Rules = append(out.Rules, &pb.Acceptance{
+		out.Rules = append(out.Rules, &cataloguepb.Acceptance{
 			Namespace: a.Service.Namespace, Service: a.Service.Name, Object: a.Object, InPart: a.Accepted, Reason: a.Reason,
 		})
 	}
-	return s.stream.Send(&pb.SubscribeRequest{Kind: &pb.SubscribeRequest_Acceptances{Acceptances: out}})
+	return s.stream.Send(&cataloguepb.SubscribeRequest{Kind: &cataloguepb.SubscribeRequest_Acceptances{Acceptances: out}})
 }

@@ -4,7 +4,7 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
-	pb "isthmus.dev/isthmus/api/catalogue"
+	"isthmus.dev/isthmus/api/peer/cataloguepb"
 	"isthmus.dev/isthmus/federation/catalog"
 )
 
@@ -26,7 +26,7 @@ func (s *stream) sendCatalogue(present *catalog.Holding) error {
 		return err
 	}
 	s.held, s.sent = next, present.Version()
-	return s.grpc.Send(&pb.SubscribeResponse{Kind: &pb.SubscribeResponse_Delta{Delta: delta}})
+	return s.grpc.Send(&cataloguepb.SubscribeResponse{Kind: &cataloguepb.SubscribeResponse_Delta{Delta: delta}})
 }
 
 // sendWhole sends every service that the subscriber may call.
@@ -42,5 +42,5 @@ func (s *stream) sendWhole(present *catalog.Holding) error {
 		return err
 	}
 	s.sent = present.Version()
-	return s.grpc.Send(&pb.SubscribeResponse{Kind: &pb.SubscribeResponse_Snapshot{Snapshot: snapshot}})
+	return s.grpc.Send(&cataloguepb.SubscribeResponse{Kind: &cataloguepb.SubscribeResponse_Snapshot{Snapshot: snapshot}})
 }

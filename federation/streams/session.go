@@ -10,17 +10,17 @@ import (
 	"golang.org/x/time/rate"
 	"google.golang.org/grpc"
 
-	pb "isthmus.dev/isthmus/api/catalogue"
+	"isthmus.dev/isthmus/api/peer/cataloguepb"
 	"isthmus.dev/isthmus/federation/catalog"
-	"isthmus.dev/isthmus/federation/internal/dialout"
+	"isthmus.dev/isthmus/federation/tunnel"
 	"isthmus.dev/isthmus/mesh"
 )
 
 // session is a stream that is open. It is owned by run.
 type session struct {
 	*subscription
-	stream  grpc.BidiStreamingClient[pb.SubscribeRequest, pb.SubscribeResponse]
-	conn    *dialout.Conn // carries stream
+	stream  grpc.BidiStreamingClient[cataloguepb.SubscribeRequest, cataloguepb.SubscribeResponse]
+	conn    *tunnel.DialedConn // carries stream
 	greeted time.Time
 	fetcher *fetcher
 	// answered is set with the first message.
@@ -28,8 +28,8 @@ type session struct {
 	connected bool // as shown in the status
 	// testified is set once evidence was given: once a stream is enough.
 	testified bool
-	reported  *pb.SignedReport // the last one sent
-	questions *rate.Limiter    // that are answered
+	reported  *cataloguepb.SignedReport // the last one sent
+	questions *rate.Limiter             // that are answered
 
 	turn // its want is the one that the publisher was last told
 	expected
@@ -45,12 +45,12 @@ func (s *session) report() error {
 		return nil
 	}
 	s.reported = r
-	return s.stream.Send(&pb.SubscribeRequest{Kind: &pb.SubscribeRequest_Report{Report: r}})
+	return s.stream.Send(&cataloguepb.SubscribeRequest{Kind: &cataloguepb.SubscribeRequest_Report{Report: r}})
 }
 
 // run takes messages until the stream ends, falls silent or misbehaves.
 func (s *session) run(ctx context.Context, cancel context.CancelFunc) error {
-	messages, ended := make(chan *pb.SubscribeResponse), make(chan error, 1)
+	messages, ended := make(chan *cataloguepb.SubscribeResponse), make(chan error, 1)
 	var receiving sync.WaitGroup
 	receiving.Go(func() {
 		for {
@@ -71,7 +71,7 @@ func (s *session) run(ctx context.Context, cancel context.CancelFunc) error {
 	return s.take(ctx, messages, ended)
 }
 
-func (s *session) take(ctx context.Context, messages <-chan *pb.SubscribeResponse, ended <-chan error) error {
+func (s *session) take(ctx context.Context, messages <-chan *cataloguepb.SubscribeResponse, ended <-chan error) error {
 	silence := time.NewTimer(Lost)
 	defer silence.Stop()
 	transit := progress{s.conn.Received(), time.Now()}
@@ -134,7 +134,7 @@ func (s *session) take(ctx context.Context, messages <-chan *pb.SubscribeRespons
 }
 
 // handle takes one message over. An error ends the stream.
-func (s *session) handle(ctx context.Context, m *pb.SubscribeResponse) error {
+func (s *session) handle(ctx context.Context, m *cataloguepb.SubscribeResponse) error {
 	s.alive()
 	if err := pace(ctx, s.messages, m); err != nil {
 		return err
@@ -147,19 +147,19 @@ func (s *session) handle(ctx context.Context, m *pb.SubscribeResponse) error {
 	}
 	var err error
 	switch k := m.GetKind().(type) {
-	case *pb.SubscribeResponse_Snapshot:
+	case *cataloguepb.SubscribeResponse_Snapshot:
 		err = s.catalogue(ctx, func(from catalog.Exporter) (*catalog.Holding, error) {
 			return catalog.Verify(k.Snapshot, from, s.held)
 		})
-	case *pb.SubscribeResponse_Delta:
+	case *cataloguepb.SubscribeResponse_Delta:
 		err = s.catalogue(ctx, func(from catalog.Exporter) (*catalog.Holding, error) {
 			return catalog.Apply(k.Delta, from, s.held)
 		})
-	case *pb.SubscribeResponse_Heartbeat:
+	case *cataloguepb.SubscribeResponse_Heartbeat:
 		err = s.heartbeat(s.complete(k.Heartbeat))
-	case *pb.SubscribeResponse_Notices:
+	case *cataloguepb.SubscribeResponse_Notices:
 		err = s.subscriber.config.Plan.TakeNotices(k.Notices)
-	case *pb.SubscribeResponse_Question:
+	case *cataloguepb.SubscribeResponse_Question:
 		err = s.reply(k.Question)
 	}
 	if err == nil && s.up() && s.held != nil {
@@ -233,7 +233,7 @@ func (s *session) alive() {
 	})
 }
 
-func (s *session) heartbeat(b *pb.Heartbeat) error {
+func (s *session) heartbeat(b *cataloguepb.Heartbeat) error {
 	now, own, theirs := time.Now(), s.subscriber.config.Document(), documentFromWire(b.GetDocument())
 	s.change(func(st *PeerStatus) {
 		if theirs.Term == own.Term && theirs.Seq == own.Seq {
@@ -255,7 +255,7 @@ func (s *session) heartbeat(b *pb.Heartbeat) error {
 		return nil
 	}
 	s.testified = true
-	return s.stream.Send(&pb.SubscribeRequest{Kind: &pb.SubscribeRequest_Evidence{Evidence: s.held.Manifest}})
+	return s.stream.Send(&cataloguepb.SubscribeRequest{Kind: &cataloguepb.SubscribeRequest_Evidence{Evidence: s.held.Manifest}})
 }
 
 // catalogue takes over what read makes of a message.
@@ -270,8 +270,8 @@ func (s *session) catalogue(ctx context.Context, read func(catalog.Exporter) (*c
 	h, err := read(from)
 	switch {
 	case errors.Is(err, catalog.ErrMismatch):
-		mismatch := &pb.Mismatch{Reason: err.Error()}
-		return s.stream.Send(&pb.SubscribeRequest{Kind: &pb.SubscribeRequest_Mismatch{Mismatch: mismatch}})
+		mismatch := &cataloguepb.Mismatch{Reason: err.Error()}
+		return s.stream.Send(&cataloguepb.SubscribeRequest{Kind: &cataloguepb.SubscribeRequest_Mismatch{Mismatch: mismatch}})
 	case errors.Is(err, catalog.ErrOld):
 		return nil // heartbeats tell whether the exporter forgot
 	case errors.Is(err, catalog.ErrConflict):
@@ -297,5 +297,5 @@ func (s *session) catalogue(ctx context.Context, read func(catalog.Exporter) (*c
 }
 
 func (s *session) ack(v mesh.CatalogueVersion) error {
-	return s.stream.Send(&pb.SubscribeRequest{Kind: &pb.SubscribeRequest_Ack{Ack: catalog.VersionToWire(v)}})
+	return s.stream.Send(&cataloguepb.SubscribeRequest{Kind: &cataloguepb.SubscribeRequest_Ack{Ack: catalog.VersionToWire(v)}})
 }

@@ -19,11 +19,11 @@ import (
 	"google.golang.org/grpc/encoding"
 	"google.golang.org/grpc/status"
 
-	pb "isthmus.dev/isthmus/api/catalogue"
-	"isthmus.dev/isthmus/api/document"
-	"isthmus.dev/isthmus/api/rpc/syncrpc"
+	"isthmus.dev/isthmus/api/peer/cataloguepb"
+	"isthmus.dev/isthmus/api/peer/documentpb"
+	"isthmus.dev/isthmus/api/rpc/peerrpc"
 	"isthmus.dev/isthmus/federation/catalog"
-	"isthmus.dev/isthmus/federation/internal/testca"
+	"isthmus.dev/isthmus/federation/federationtest"
 	"isthmus.dev/isthmus/federation/tunnel"
 	"isthmus.dev/isthmus/mesh"
 )
@@ -245,8 +245,8 @@ func TestDocumentsDiffer(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := newFederation(t)
 		a, b := f.node(east), f.node(west)
-		a.chain, a.document = []*document.Signed{{Payload: []byte("one truth")}}, DocumentVersion{Term: 1, Seq: 1, Hash: [32]byte{1}}
-		b.chain, b.document = []*document.Signed{{Payload: []byte("another")}}, DocumentVersion{Term: 1, Seq: 1, Hash: [32]byte{2}}
+		a.chain, a.document = []*documentpb.Signed{{Payload: []byte("one truth")}}, DocumentVersion{Term: 1, Seq: 1, Hash: [32]byte{1}}
+		b.chain, b.document = []*documentpb.Signed{{Payload: []byte("another")}}, DocumentVersion{Term: 1, Seq: 1, Hash: [32]byte{2}}
 		a.keep, b.keep = true, true
 		a.start()
 		b.start()
@@ -319,7 +319,7 @@ func TestMemoryOutlivesARestart(t *testing.T) {
 }
 
 // raw opens a stream to west's publisher as east.
-func raw(t *testing.T, a *node) (grpc.BidiStreamingClient[pb.SubscribeRequest, pb.SubscribeResponse], func()) {
+func raw(t *testing.T, a *node) (grpc.BidiStreamingClient[cataloguepb.SubscribeRequest, cataloguepb.SubscribeResponse], func()) {
 	t.Helper()
 	conn, err := a.dialer.Dial(t.Context(), west, mesh.ALPNSync)
 	if err != nil {
@@ -329,14 +329,14 @@ func raw(t *testing.T, a *node) (grpc.BidiStreamingClient[pb.SubscribeRequest, p
 	if err != nil {
 		t.Fatal(err)
 	}
-	stream, err := syncrpc.NewSyncClient(client).Subscribe(t.Context())
+	stream, err := peerrpc.NewSyncClient(client).Subscribe(t.Context())
 	if err != nil {
 		t.Fatal(err)
 	}
 	return stream, func() { client.Close() }
 }
 
-func send(t *testing.T, s grpc.BidiStreamingClient[pb.SubscribeRequest, pb.SubscribeResponse], r *pb.SubscribeRequest) {
+func send(t *testing.T, s grpc.BidiStreamingClient[cataloguepb.SubscribeRequest, cataloguepb.SubscribeResponse], r *cataloguepb.SubscribeRequest) {
 	t.Helper()
 	if err := s.Send(r); err != nil {
 		t.Fatal(err)
@@ -344,8 +344,8 @@ func send(t *testing.T, s grpc.BidiStreamingClient[pb.SubscribeRequest, pb.Subsc
 }
 
 var (
-	hello    = &pb.SubscribeRequest{Kind: &pb.SubscribeRequest_Hello{Hello: &pb.Hello{Interest: &pb.Interest{Imports: true}}}}
-	mismatch = &pb.SubscribeRequest{Kind: &pb.SubscribeRequest_Mismatch{Mismatch: &pb.Mismatch{Reason: "test"}}}
+	hello    = &cataloguepb.SubscribeRequest{Kind: &cataloguepb.SubscribeRequest_Hello{Hello: &cataloguepb.Hello{Interest: &cataloguepb.Interest{Imports: true}}}}
+	mismatch = &cataloguepb.SubscribeRequest{Kind: &cataloguepb.SubscribeRequest_Mismatch{Mismatch: &cataloguepb.Mismatch{Reason: "test"}}}
 )
 
 func TestSlowSubscriberGetsTheNewestOnly(t *testing.T) {
@@ -367,7 +367,7 @@ func TestSlowSubscriberGetsTheNewestOnly(t *testing.T) {
 			b.publish(big)
 			settle(10 * time.Millisecond)
 		}
-		var last *pb.SignedManifest
+		var last *cataloguepb.SignedManifest
 		n := 0
 		for last == nil || mustRecorded(t, last) != b.publisher.Current() {
 			m, err := stream.Recv()
@@ -388,9 +388,9 @@ func TestSlowSubscriberGetsTheNewestOnly(t *testing.T) {
 	})
 }
 
-func mustRecorded(t *testing.T, m *pb.SignedManifest) mesh.CatalogueVersion {
+func mustRecorded(t *testing.T, m *cataloguepb.SignedManifest) mesh.CatalogueVersion {
 	t.Helper()
-	v, _, err := catalog.Recorded(&pb.Snapshot{Manifest: m})
+	v, _, err := catalog.Recorded(&cataloguepb.Snapshot{Manifest: m})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -400,14 +400,14 @@ func mustRecorded(t *testing.T, m *pb.SignedManifest) mesh.CatalogueVersion {
 func TestPublisherBoundsItsSubscribers(t *testing.T) {
 	tests := []struct {
 		reason   string
-		requests []*pb.SubscribeRequest
+		requests []*cataloguepb.SubscribeRequest
 		want     codes.Code
 	}{
 		{"no hello", nil, codes.DeadlineExceeded},
-		{"something before the hello", []*pb.SubscribeRequest{mismatch}, codes.InvalidArgument},
-		{"the whole again and again", append([]*pb.SubscribeRequest{hello}, slices.Repeat([]*pb.SubscribeRequest{mismatch}, 10)...), codes.ResourceExhausted},
-		{"more requests than the protocol needs", slices.Repeat([]*pb.SubscribeRequest{hello}, 1000), codes.ResourceExhausted},
-		{"evidence that is none", []*pb.SubscribeRequest{hello, {Kind: &pb.SubscribeRequest_Evidence{Evidence: &pb.SignedManifest{}}}}, codes.InvalidArgument},
+		{"something before the hello", []*cataloguepb.SubscribeRequest{mismatch}, codes.InvalidArgument},
+		{"the whole again and again", append([]*cataloguepb.SubscribeRequest{hello}, slices.Repeat([]*cataloguepb.SubscribeRequest{mismatch}, 10)...), codes.ResourceExhausted},
+		{"more requests than the protocol needs", slices.Repeat([]*cataloguepb.SubscribeRequest{hello}, 1000), codes.ResourceExhausted},
+		{"evidence that is none", []*cataloguepb.SubscribeRequest{hello, {Kind: &cataloguepb.SubscribeRequest_Evidence{Evidence: &cataloguepb.SignedManifest{}}}}, codes.InvalidArgument},
 	}
 	for _, tt := range tests {
 		t.Run(tt.reason, func(t *testing.T) {
@@ -444,8 +444,8 @@ func TestPublisherBoundsItsSubscribers(t *testing.T) {
 
 // liar answers a hello with whatever the test says.
 type liar struct {
-	syncrpc.UnimplementedSyncServer
-	lies []*pb.SubscribeResponse
+	peerrpc.UnimplementedSyncServer
+	lies []*cataloguepb.SubscribeResponse
 }
 
 func (l *liar) Subscribe(s server) error {
@@ -474,7 +474,7 @@ func TestHostilePublisherWithdrawsNothing(t *testing.T) {
 		b.stop()
 
 		other := f.ca.Leaf(east, mesh.PathCatalog)
-		draft := catalog.Draft{Cluster: west, Federation: testca.Federation, Version: mesh.CatalogueVersion{Incarnation: 2, Revision: 9, Sequence: 9}}
+		draft := catalog.Draft{Cluster: west, Federation: federationtest.Federation, Version: mesh.CatalogueVersion{Incarnation: 2, Revision: 9, Sequence: 9}}
 		stolen, err := catalog.Sign(draft, catalog.Exports{}, catalog.Signer{Key: other.PrivateKey.(crypto.Signer), Chain: other.Certificate})
 		if err != nil {
 			t.Fatal(err)
@@ -484,14 +484,14 @@ func TestHostilePublisherWithdrawsNothing(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		snapshot := func(s *pb.Snapshot) *pb.SubscribeResponse {
-			return &pb.SubscribeResponse{Kind: &pb.SubscribeResponse_Snapshot{Snapshot: s}}
+		snapshot := func(s *cataloguepb.Snapshot) *cataloguepb.SubscribeResponse {
+			return &cataloguepb.SubscribeResponse{Kind: &cataloguepb.SubscribeResponse_Snapshot{Snapshot: s}}
 		}
-		lies := []*pb.SubscribeResponse{
+		lies := []*cataloguepb.SubscribeResponse{
 			snapshot(nil), snapshot(stolen.Wire()), snapshot(old.Wire()),
-			{Kind: &pb.SubscribeResponse_Delta{Delta: &pb.Delta{Manifest: good.Manifest, Changed: [][]byte{[]byte("x")}}}},
-			{Kind: &pb.SubscribeResponse_Delta{Delta: catalog.Diff(good, stolen)}},
-			{Kind: &pb.SubscribeResponse_Snapshot{Snapshot: &pb.Snapshot{Manifest: good.Manifest, Services: make([][]byte, 20_000)}}},
+			{Kind: &cataloguepb.SubscribeResponse_Delta{Delta: &cataloguepb.Delta{Manifest: good.Manifest, Changed: [][]byte{[]byte("x")}}}},
+			{Kind: &cataloguepb.SubscribeResponse_Delta{Delta: catalog.Diff(good, stolen)}},
+			{Kind: &cataloguepb.SubscribeResponse_Snapshot{Snapshot: &cataloguepb.Snapshot{Manifest: good.Manifest, Services: make([][]byte, 20_000)}}},
 			{},
 		}
 		leaf := f.ca.Leaf(west, mesh.PathFederation)
@@ -508,7 +508,7 @@ func TestHostilePublisherWithdrawsNothing(t *testing.T) {
 			}
 			ctx, cancel := context.WithCancel(t.Context())
 			g := grpc.NewServer(ServerOptions(nil)...)
-			syncrpc.RegisterSyncServer(g, &liar{lies: []*pb.SubscribeResponse{lie}})
+			peerrpc.RegisterSyncServer(g, &liar{lies: []*cataloguepb.SubscribeResponse{lie}})
 			var running sync.WaitGroup
 			running.Go(func() { server.Serve(ctx, l) })
 			running.Go(func() { g.Serve(server.Sync()) })

@@ -15,11 +15,11 @@ import (
 
 	"google.golang.org/grpc"
 
-	catpb "isthmus.dev/isthmus/api/catalogue"
-	"isthmus.dev/isthmus/api/document"
+	"isthmus.dev/isthmus/api/peer/cataloguepb"
+	"isthmus.dev/isthmus/api/peer/documentpb"
 	"isthmus.dev/isthmus/federation/catalog"
-	"isthmus.dev/isthmus/federation/internal/streamplan"
-	"isthmus.dev/isthmus/internal/foreign"
+	"isthmus.dev/isthmus/federation/streams/streamplan"
+	"isthmus.dev/isthmus/internal/untrusted"
 	"isthmus.dev/isthmus/mesh"
 	"isthmus.dev/isthmus/rule"
 	"isthmus.dev/isthmus/trust/anchor"
@@ -44,13 +44,13 @@ type SubscriberConfig struct {
 	Send func(ctx context.Context, updates ...mesh.Update) error
 	// Documents takes a chain of documents that a member sent, oldest first, and verifies it itself. An error ends the
 	// stream.
-	Documents func(from mesh.ClusterName, chain []*document.Signed) error
+	Documents func(from mesh.ClusterName, chain []*documentpb.Signed) error
 	// Producer is [catalog.Exporter].Producer.
 	Producer func(mesh.ClusterName, *mesh.ExportedService) *rule.Producer
 	// Reachable, if not nil, is told when a member's stream comes up and when it is lost. It must not wait.
 	Reachable func(member mesh.ClusterName, reachable bool)
 	// Report, if not nil, is what a member is to know of this cluster; nil from it: nothing. See [Subscriber.Reported].
-	Report func(to mesh.ClusterName) *catpb.SignedReport
+	Report func(to mesh.ClusterName) *cataloguepb.SignedReport
 	// Accepted, if not nil, is what has become here of the rules that a member exports; see [Publisher.AskRules].
 	Accepted func(of mesh.ClusterName) []rule.Acceptance
 	// Keep takes what comes beside documents; nil: nothing is kept.
@@ -150,7 +150,7 @@ func NewSubscriber(c SubscriberConfig) (*Subscriber, error) {
 		c.Marks = func() [][32]byte { return nil }
 	}
 	if c.Report == nil {
-		c.Report = func(mesh.ClusterName) *catpb.SignedReport { return nil }
+		c.Report = func(mesh.ClusterName) *cataloguepb.SignedReport { return nil }
 	}
 	if c.Reachable == nil {
 		c.Reachable = func(mesh.ClusterName, bool) {}
@@ -203,7 +203,7 @@ func (s *Subscriber) load(ctx context.Context, name mesh.ClusterName) error {
 
 // stored reads and verifies one catalogue on disk. What a member sent once may have faults that are found now.
 func (s *Subscriber) stored(name mesh.ClusterName, from catalog.Exporter) (held *catalog.Holding, err error) {
-	defer foreign.Guard(s.config.Log, "catalogue on disk", string(name), &err)
+	defer untrusted.Guard(s.config.Log, "catalogue on disk", string(name), &err)
 	wire, err := s.disk.read(string(name))
 	if err != nil {
 		return nil, err

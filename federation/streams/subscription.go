@@ -14,15 +14,14 @@ import (
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/encoding"
 
-	pb "isthmus.dev/isthmus/api/catalogue"
-	"isthmus.dev/isthmus/api/rpc/syncrpc"
+	"isthmus.dev/isthmus/api/peer/cataloguepb"
+	"isthmus.dev/isthmus/api/rpc/peerrpc"
+	"isthmus.dev/isthmus/api/rpc/rpcerror"
 	"isthmus.dev/isthmus/federation/catalog"
 	"isthmus.dev/isthmus/federation/document"
-	"isthmus.dev/isthmus/federation/internal/dialout"
 	"isthmus.dev/isthmus/federation/tunnel"
 	"isthmus.dev/isthmus/internal/backoff"
-	"isthmus.dev/isthmus/internal/foreign"
-	"isthmus.dev/isthmus/internal/hint/wire"
+	"isthmus.dev/isthmus/internal/untrusted"
 	"isthmus.dev/isthmus/mesh"
 )
 
@@ -137,7 +136,7 @@ func (p *subscription) wait(ctx context.Context, d time.Duration) bool {
 // session is one stream, from dialling to its end. The error says why it ended: a fault in what reads a member's words
 // is one more reason.
 func (p *subscription) session(ctx context.Context, t turn) (err error) {
-	defer foreign.Guard(p.subscriber.config.Log, "stream", string(p.name), &err)
+	defer untrusted.Guard(p.subscriber.config.Log, "stream", string(p.name), &err)
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	dial, fetch := p.subscriber.config.Dial, !t.want.Stream
@@ -149,18 +148,18 @@ func (p *subscription) session(ctx context.Context, t turn) (err error) {
 		return err
 	}
 	defer conn.Close()
-	p.subscriber.config.Plan.Dialled(p.name, dialout.Of(conn.RemoteAddr()).Via)
+	p.subscriber.config.Plan.Dialled(p.name, tunnel.DialedConnOf(conn.RemoteAddr()).Via)
 	client, err := overConn(conn, codec{CodecV2: encoding.GetCodecV2("proto"), log: p.subscriber.config.Log, peer: p.name})
 	if err != nil {
 		return err
 	}
 	defer client.Close()
-	stream, err := syncrpc.NewSyncClient(client).Subscribe(ctx)
+	stream, err := peerrpc.NewSyncClient(client).Subscribe(ctx)
 	if err != nil {
 		return fmt.Errorf("subscribe to cluster %q: %w", p.name, err)
 	}
 	greeted := time.Now()
-	hello := &pb.Hello{
+	hello := &cataloguepb.Hello{
 		Have: catalog.VersionToWire(p.held.Version()), Document: documentToWire(p.subscriber.config.Document()), WireVersion: document.WireVersion,
 		Interest:         interestOf(t.want),
 		PartialManifests: true, FetchesDocuments: true, // until: 10, for publishers of 0.8.0
@@ -171,7 +170,7 @@ func (p *subscription) session(ctx context.Context, t turn) (err error) {
 	for _, mark := range p.subscriber.config.Marks() {
 		hello.Documents = append(hello.Documents, mark[:])
 	}
-	err = stream.Send(&pb.SubscribeRequest{Kind: &pb.SubscribeRequest_Hello{Hello: hello}})
+	err = stream.Send(&cataloguepb.SubscribeRequest{Kind: &cataloguepb.SubscribeRequest_Hello{Hello: hello}})
 	if err != nil {
 		return fmt.Errorf("send hello to cluster %q: %w", p.name, err)
 	}
@@ -182,7 +181,7 @@ func (p *subscription) session(ctx context.Context, t turn) (err error) {
 		defer cancel()
 	}
 	s := &session{subscription: p, stream: stream, greeted: greeted, questions: rate.NewLimiter(answersPerSecond, answersAtOnce)}
-	s.conn, s.turn, s.once = dialout.Of(conn.RemoteAddr()), t, fetch
+	s.conn, s.turn, s.once = tunnel.DialedConnOf(conn.RemoteAddr()), t, fetch
 	if err = s.run(ctx, cancel); s.conn.Superseded() {
 		return errSuperseded
 	}
@@ -193,7 +192,7 @@ func (p *subscription) session(ctx context.Context, t turn) (err error) {
 func overConn(conn net.Conn, c codec) (*grpc.ClientConn, error) {
 	// With a dynamic window, gRPC responds to each heartbeat with a ping, which triples the cost of an idle stream.
 	const window = 1 << 20
-	return tunnel.Client(conn, wire.SendRelease(), grpc.WithStaticStreamWindowSize(window), grpc.WithStaticConnWindowSize(window),
+	return tunnel.Client(conn, rpcerror.SendRelease(), grpc.WithStaticStreamWindowSize(window), grpc.WithStaticConnWindowSize(window),
 		grpc.WithDefaultCallOptions(grpc.MaxCallRecvMsgSize(catalog.MaxBytes), grpc.ForceCodecV2(c)))
 }
 

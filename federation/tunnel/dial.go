@@ -10,7 +10,6 @@ import (
 	"slices"
 	"time"
 
-	"isthmus.dev/isthmus/federation/internal/dialout"
 	"isthmus.dev/isthmus/internal/hint"
 	"isthmus.dev/isthmus/internal/httpsproxy"
 	"isthmus.dev/isthmus/mesh"
@@ -138,7 +137,7 @@ func (d *Dialer) gateway(ctx context.Context, g mesh.Gateway, config *tls.Config
 func (d *Dialer) secure(ctx context.Context, raw net.Conn, config *tls.Config) (net.Conn, error) {
 	shaking, cancel := context.WithTimeout(ctx, orDefault(d.HandshakeTimeout, 3*time.Second))
 	defer cancel()
-	conn := tls.Client(dialout.Track(raw), config)
+	conn := tls.Client(Track(raw), config)
 	if err := conn.HandshakeContext(shaking); err != nil {
 		raw.Close()
 		return nil, fmt.Errorf("TLS: %w", err)

@@ -8,7 +8,7 @@ import (
 	"testing"
 	"time"
 
-	"isthmus.dev/isthmus/federation/internal/testca"
+	"isthmus.dev/isthmus/federation/federationtest"
 	"isthmus.dev/isthmus/mesh"
 	"isthmus.dev/isthmus/trust/anchor"
 )
@@ -16,7 +16,7 @@ import (
 // TestTrustChanged: who is a member no more loses what it has open, and what it was about to open; others lose nothing.
 func TestTrustChanged(t *testing.T) {
 	const north mesh.ClusterName = "north"
-	all := &mesh.Trust{Federation: testca.Federation, Self: east, Members: []mesh.Member{
+	all := &mesh.Trust{Federation: federationtest.Federation, Self: east, Members: []mesh.Member{
 		{Name: east, Gateways: []mesh.Gateway{{Address: good}}}, {Name: west}, {Name: north},
 	}}
 	without := *all

@@ -13,9 +13,9 @@ import (
 	"testing/synctest"
 	"time"
 
-	"isthmus.dev/isthmus/federation/internal/testca"
-	"isthmus.dev/isthmus/internal/simnet"
+	"isthmus.dev/isthmus/federation/federationtest"
 	"isthmus.dev/isthmus/mesh"
+	"isthmus.dev/isthmus/test/kit/simnet"
 	"isthmus.dev/isthmus/trust/anchor"
 )
 
@@ -102,7 +102,7 @@ func (f *fixture) join(t *testing.T) (*tls.Conn, net.Conn) {
 
 func joiner(raw net.Conn) *tls.Conn {
 	c := anchor.Base()
-	c.ServerName, c.NextProtos, c.InsecureSkipVerify = mesh.JoinSNI(testca.Federation), []string{mesh.ALPNJoin}, true
+	c.ServerName, c.NextProtos, c.InsecureSkipVerify = mesh.JoinSNI(federationtest.Federation), []string{mesh.ALPNJoin}, true
 	return tls.Client(raw, c)
 }
 
@@ -116,9 +116,13 @@ func TestFloodsKeepNobodyOut(t *testing.T) {
 		whole  bool
 	}{
 		{"nothing said", func(*testing.T) []byte { return nil }, false},
-		{"half a client hello", func(t *testing.T) []byte { return hello(t, mesh.JoinSNI(testca.Federation), mesh.ALPNJoin)[:100] }, false},
-		{"half-open joins", func(t *testing.T) []byte { return hello(t, mesh.JoinSNI(testca.Federation), mesh.ALPNJoin) }, true},
-		{"half-open members", func(t *testing.T) []byte { return hello(t, mesh.FederationSNI(east, testca.Federation), mesh.ALPNSync) }, true},
+		{"half a client hello", func(t *testing.T) []byte {
+			return hello(t, mesh.JoinSNI(federationtest.Federation), mesh.ALPNJoin)[:100]
+		}, false},
+		{"half-open joins", func(t *testing.T) []byte { return hello(t, mesh.JoinSNI(federationtest.Federation), mesh.ALPNJoin) }, true},
+		{"half-open members", func(t *testing.T) []byte {
+			return hello(t, mesh.FederationSNI(east, federationtest.Federation), mesh.ALPNSync)
+		}, true},
 	}
 	for _, flood := range floods {
 		t.Run(flood.reason, func(t *testing.T) {
@@ -139,8 +143,8 @@ func TestFloodsKeepNobodyOut(t *testing.T) {
 func TestKindsShareNothing(t *testing.T) {
 	const most = 8
 	f := newFixture(t, func(c *Config) { c.MaxHandshakes, c.HandshakeTimeout = most, time.Hour })
-	f.halfOpen(t, 1, 1, hello(t, mesh.FederationSNI(east, testca.Federation), mesh.ALPNSync), true)
-	f.halfOpen(t, 5*most, most, hello(t, mesh.JoinSNI(testca.Federation), mesh.ALPNJoin), true)
+	f.halfOpen(t, 1, 1, hello(t, mesh.FederationSNI(east, federationtest.Federation), mesh.ALPNSync), true)
+	f.halfOpen(t, 5*most, most, hello(t, mesh.JoinSNI(federationtest.Federation), mesh.ALPNJoin), true)
 	if joins, members := f.server.joiners.size(), f.server.members.size(); joins != most || members != 1 {
 		t.Errorf("%d joins and %d members are under way, want %d and 1", joins, members, most)
 	}
@@ -205,8 +209,8 @@ func TestMembersAreBoundedEach(t *testing.T) {
 // TestStandingStillEnds in time: a handshake after its time-out, a joiner that has finished it after its life.
 func TestStandingStillEnds(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		ca, network := testca.New(t), simnet.New()
-		trust := &mesh.Trust{Federation: testca.Federation, Self: east, Members: []mesh.Member{{Name: east, Authority: true}}}
+		ca, network := federationtest.New(t), simnet.New()
+		trust := &mesh.Trust{Federation: federationtest.Federation, Self: east, Members: []mesh.Member{{Name: east, Authority: true}}}
 		leaf, verifier := ca.Leaf(east, mesh.PathFederation), ca.Verifier(east)
 		server, err := NewServer(Config{
 			Trust: func() *mesh.Trust { return trust }, Verifier: func() *anchor.Verifier { return verifier },

@@ -8,13 +8,13 @@ import (
 	"testing"
 	"time"
 
-	"isthmus.dev/isthmus/federation/internal/testca"
+	"isthmus.dev/isthmus/federation/federationtest"
 	"isthmus.dev/isthmus/mesh"
 	"isthmus.dev/isthmus/trust/anchor"
 )
 
 // late lets members of another root than the present one catch up.
-func late(old *testca.CA) func(*Config) {
+func late(old *federationtest.CA) func(*Config) {
 	v := old.Verifier(west)
 	return func(c *Config) {
 		c.MaxHandshakes, c.HandshakeTimeout = 8, time.Hour
@@ -27,7 +27,7 @@ func late(old *testca.CA) func(*Config) {
 
 // TestCatchUp: a certificate that is refused everywhere else leads to those who help members to catch up, and to nobody else.
 func TestCatchUp(t *testing.T) {
-	old := testca.New(t)
+	old := federationtest.New(t)
 	f := newFixture(t, late(old))
 	sleeper := f.dialAs(old.Leaf(west, mesh.PathFederation))
 	sleeper.Verifier = func() *anchor.Verifier { return old.Verifier(east, west) }
@@ -64,7 +64,7 @@ func TestCatchUp(t *testing.T) {
 	}
 	<-told
 
-	stranger := f.dialAs(testca.New(t).Leaf(west, mesh.PathFederation))
+	stranger := f.dialAs(federationtest.New(t).Leaf(west, mesh.PathFederation))
 	if conn, err := stranger.DialAnyone(t.Context(), east); err == nil && !closedByServer(conn) {
 		t.Error("a stranger catches up")
 	}
@@ -80,10 +80,10 @@ func TestNobodyCatchesUp(t *testing.T) {
 
 // TestLateIsApart: neither handshakes nor connections for catching up take a place that a member needs.
 func TestLateIsApart(t *testing.T) {
-	old := testca.New(t)
+	old := federationtest.New(t)
 	f := newFixture(t, late(old))
-	f.halfOpen(t, 1, 1, hello(t, mesh.FederationSNI(east, testca.Federation), mesh.ALPNSync), true)
-	f.halfOpen(t, 40, 8, hello(t, mesh.FederationSNI(east, testca.Federation), mesh.ALPNCatchUp), true)
+	f.halfOpen(t, 1, 1, hello(t, mesh.FederationSNI(east, federationtest.Federation), mesh.ALPNSync), true)
+	f.halfOpen(t, 40, 8, hello(t, mesh.FederationSNI(east, federationtest.Federation), mesh.ALPNCatchUp), true)
 	if sleepers, members := f.server.sleepers.size(), f.server.members.size(); sleepers != 8 || members != 1 {
 		t.Errorf("%d handshakes to catch up and %d of members are under way, want 8 and 1", sleepers, members)
 	}

@@ -14,10 +14,9 @@ import (
 
 	"golang.org/x/time/rate"
 
-	"isthmus.dev/isthmus/federation/internal/memberindex"
 	"isthmus.dev/isthmus/internal/backoff"
-	"isthmus.dev/isthmus/internal/foreign"
 	"isthmus.dev/isthmus/internal/hint"
+	"isthmus.dev/isthmus/internal/untrusted"
 	"isthmus.dev/isthmus/mesh"
 	"isthmus.dev/isthmus/trust/anchor"
 	"isthmus.dev/isthmus/trust/ca"
@@ -84,7 +83,7 @@ type Server struct {
 	join   *handout
 	late   *handout
 	offers *handout
-	index  memberindex.Index
+	index  mesh.MemberIndex
 	// clocks is how often wrong clocks are told of.
 	clocks rate.Sometimes
 	// silent, joiners, sleepers and members are handshakes under way: before the server name is known, for joining, for
@@ -185,7 +184,7 @@ func (s *Server) handshake(ctx context.Context, p *place) {
 			p.conn.Close()
 		}
 	}()
-	defer foreign.Guard(s.config.Log, "federation handshake", "", nil)
+	defer untrusted.Guard(s.config.Log, "federation handshake", "", nil)
 	ctx, cancel := context.WithTimeout(ctx, s.config.HandshakeTimeout)
 	defer cancel()
 	config := anchor.Base()

@@ -6,7 +6,7 @@ import (
 	"testing"
 	"time"
 
-	"isthmus.dev/isthmus/federation/internal/testca"
+	"isthmus.dev/isthmus/federation/federationtest"
 	"isthmus.dev/isthmus/mesh"
 	"isthmus.dev/isthmus/trust/anchor"
 	"isthmus.dev/isthmus/trust/ca"
@@ -14,7 +14,7 @@ import (
 
 func TestOpenConnectionIsJudgedByItsIssuingKeyOnly(t *testing.T) {
 	chain := func() []*x509.Certificate {
-		c, err := anchor.ParseChain(testca.New(t).Leaf(west, mesh.PathFederation).Certificate)
+		c, err := anchor.ParseChain(federationtest.New(t).Leaf(west, mesh.PathFederation).Certificate)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -26,11 +26,11 @@ func TestOpenConnectionIsJudgedByItsIssuingKeyOnly(t *testing.T) {
 		t.Fatal(err)
 	}
 	// The root CA is another one by now, and every certificate has expired.
-	v, err := anchor.NewVerifier(testca.New(t).Anchor(west), func() time.Time { return time.Now().AddDate(1, 0, 0) })
+	v, err := anchor.NewVerifier(federationtest.New(t).Anchor(west), func() time.Time { return time.Now().AddDate(1, 0, 0) })
 	if err != nil {
 		t.Fatal(err)
 	}
-	v = v.Believing(map[mesh.TrustDomain][][32]byte{mesh.TrustDomainOf(west, testca.Federation): {key}})
+	v = v.Believing(map[mesh.TrustDomain][][32]byte{mesh.TrustDomainOf(west, federationtest.Federation): {key}})
 	trust := &mesh.Trust{Members: []mesh.Member{{Name: west}}}
 	s := &Server{config: Config{Trust: func() *mesh.Trust { return trust }, Verifier: func() *anchor.Verifier { return v }}}
 	for name, c := range map[string]struct {

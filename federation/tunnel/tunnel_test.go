@@ -17,9 +17,9 @@ import (
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/credentials/insecure"
 
-	"isthmus.dev/isthmus/api/catalogue"
-	"isthmus.dev/isthmus/api/rpc/syncrpc"
-	"isthmus.dev/isthmus/federation/internal/testca"
+	"isthmus.dev/isthmus/api/peer/cataloguepb"
+	"isthmus.dev/isthmus/api/rpc/peerrpc"
+	"isthmus.dev/isthmus/federation/federationtest"
 	"isthmus.dev/isthmus/mesh"
 	"isthmus.dev/isthmus/trust/anchor"
 )
@@ -36,7 +36,7 @@ var (
 
 // fixture is east's endpoint on a Unix socket and west's dialer to it.
 type fixture struct {
-	ca     *testca.CA
+	ca     *federationtest.CA
 	server *Server
 	path   string
 	trust  *mesh.Trust
@@ -46,10 +46,10 @@ type fixture struct {
 
 func newFixture(t *testing.T, change func(*Config)) *fixture {
 	t.Helper()
-	ca := testca.New(t)
+	ca := federationtest.New(t)
 	f := &fixture{
 		ca: ca, path: filepath.Join(t.TempDir(), "federation.sock"), gossip: make(chan mesh.ClusterName, 1),
-		trust: &mesh.Trust{Federation: testca.Federation, Self: east, Members: []mesh.Member{
+		trust: &mesh.Trust{Federation: federationtest.Federation, Self: east, Members: []mesh.Member{
 			{Name: east, Authority: true, Gateways: []mesh.Gateway{{Address: dead}, {Address: good}}}, {Name: west},
 		}},
 	}
@@ -119,7 +119,7 @@ func TestSyncTellsThePeer(t *testing.T) {
 	f := newFixture(t, nil)
 	server := grpc.NewServer(grpc.Creds(Credentials()))
 	service := &whoCalls{peer: make(chan mesh.ClusterName, 1)}
-	syncrpc.RegisterSyncServer(server, service)
+	peerrpc.RegisterSyncServer(server, service)
 	go server.Serve(f.server.Sync())
 	defer server.Stop()
 	conn, err := grpc.NewClient("passthrough:///east", grpc.WithTransportCredentials(insecure.NewCredentials()),
@@ -128,7 +128,7 @@ func TestSyncTellsThePeer(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer conn.Close()
-	stream, err := syncrpc.NewSyncClient(conn).Subscribe(t.Context())
+	stream, err := peerrpc.NewSyncClient(conn).Subscribe(t.Context())
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -141,11 +141,11 @@ func TestSyncTellsThePeer(t *testing.T) {
 }
 
 type whoCalls struct {
-	syncrpc.UnimplementedSyncServer
+	peerrpc.UnimplementedSyncServer
 	peer chan mesh.ClusterName
 }
 
-func (w *whoCalls) Subscribe(s grpc.BidiStreamingServer[catalogue.SubscribeRequest, catalogue.SubscribeResponse]) error {
+func (w *whoCalls) Subscribe(s grpc.BidiStreamingServer[cataloguepb.SubscribeRequest, cataloguepb.SubscribeResponse]) error {
 	c, _ := PeerCluster(s.Context())
 	w.peer <- c
 	return nil
@@ -170,7 +170,7 @@ func TestJoinShowsTheRoot(t *testing.T) {
 		t.Fatal(err)
 	}
 	c := anchor.Base()
-	c.ServerName, c.NextProtos, c.InsecureSkipVerify = mesh.JoinSNI(testca.Federation), []string{mesh.ALPNJoin}, true
+	c.ServerName, c.NextProtos, c.InsecureSkipVerify = mesh.JoinSNI(federationtest.Federation), []string{mesh.ALPNJoin}, true
 	conn := tls.Client(raw, c)
 	defer conn.Close()
 	if err := conn.HandshakeContext(t.Context()); err != nil {
@@ -197,19 +197,19 @@ func TestJoinShowsTheRoot(t *testing.T) {
 func TestServerRefuses(t *testing.T) {
 	f := newFixture(t, func(c *Config) { c.HandshakeTimeout = 2 * time.Second })
 	member := f.ca.Leaf(west, mesh.PathFederation)
-	foreign := testca.New(t).Leaf(west, mesh.PathFederation)
-	sni := mesh.FederationSNI(east, testca.Federation)
+	foreign := federationtest.New(t).Leaf(west, mesh.PathFederation)
+	sni := mesh.FederationSNI(east, federationtest.Federation)
 	tests := []struct {
 		reason, sni, protocol string
 		certificate           *tls.Certificate
 	}{
 		{"unknown server name", "example.com", "h2", &member},
-		{"another member's server name", mesh.FederationSNI(west, testca.Federation), "h2", &member},
+		{"another member's server name", mesh.FederationSNI(west, federationtest.Federation), "h2", &member},
 		{"no server name", "", "h2", &member},
 		{"unknown protocol", sni, "http/1.1", &member},
 		{"no protocol", sni, "", &member},
 		{"join protocol under the member name", sni, mesh.ALPNJoin, &member},
-		{"member protocol under the join name", mesh.JoinSNI(testca.Federation), "h2", &member},
+		{"member protocol under the join name", mesh.JoinSNI(federationtest.Federation), "h2", &member},
 		{"no certificate", sni, "h2", nil},
 		{"a certificate of another root", sni, "h2", &foreign},
 		{"a cluster that is no member", sni, "h2", leafOf(f, "mallory", mesh.PathFederation)},

@@ -19,7 +19,7 @@ builds:
     skip: '{{ not (contains .Env.TARGETS "linux/amd64") }}'
   - {<<: *cli, id: controlplane-linux-amd64, main: ./cmd/isthmus-controlplane, binary: bin/isthmus-controlplane}
   - {<<: *cli, id: proxy-linux-amd64, main: ./cmd/isthmus-proxy, binary: bin/isthmus-proxy}
-  - {<<: *cli, id: shop-linux-amd64, main: ./demo/shop, binary: bin/isthmus-shop}
+  - {<<: *cli, id: shop-linux-amd64, main: ./cmd/isthmus-shop, binary: bin/isthmus-shop}
 
   - &arm64
     <<: *cli
@@ -28,7 +28,7 @@ builds:
     skip: '{{ not (contains .Env.TARGETS "linux/arm64") }}'
   - {<<: *arm64, id: controlplane-linux-arm64, main: ./cmd/isthmus-controlplane, binary: bin/isthmus-controlplane}
   - {<<: *arm64, id: proxy-linux-arm64, main: ./cmd/isthmus-proxy, binary: bin/isthmus-proxy}
-  - {<<: *arm64, id: shop-linux-arm64, main: ./demo/shop, binary: bin/isthmus-shop}
+  - {<<: *arm64, id: shop-linux-arm64, main: ./cmd/isthmus-shop, binary: bin/isthmus-shop}
 
   - {<<: *cli, id: isthmus-windows-amd64, targets: [windows_amd64], skip: '{{ not (contains .Env.TARGETS "windows/amd64") }}'}
   - {<<: *cli, id: isthmus-darwin-arm64, targets: [darwin_arm64], skip: '{{ not (contains .Env.TARGETS "darwin/arm64") }}'}

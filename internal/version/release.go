@@ -11,7 +11,7 @@ import (
 
 // Release is the N of the release 0.N.0 that this build is, or leads to. A release works with the one before it and the one
 // after it. Code that exists only for a rollout beside release N-1 has a comment that starts with "until:" and N+1, and
-// internal/archtest fails when Release reaches that number.
+// test/arch fails when Release reaches that number.
 const Release = 9
 
 // Unannounced is the release of a peer that sends none.

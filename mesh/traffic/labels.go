@@ -4,8 +4,8 @@ import (
 	"cmp"
 	"strconv"
 
-	"isthmus.dev/isthmus/internal/denial"
 	"isthmus.dev/isthmus/mesh"
+	"isthmus.dev/isthmus/mesh/denial"
 )
 
 // Names of the metrics, as Istio's proxies have them, but for Attempts, which Istio does not count.

@@ -9,8 +9,8 @@ import (
 	"slices"
 	"strings"
 
-	"isthmus.dev/isthmus/internal/denial"
 	"isthmus.dev/isthmus/mesh"
+	"isthmus.dev/isthmus/mesh/denial"
 )
 
 // Reporter is the side of a call that has counted it. Both do: the difference is what got lost between them.

@@ -10,9 +10,9 @@ import (
 
 	wire "github.com/miekg/dns"
 
-	"isthmus.dev/isthmus/internal/ipstack"
 	"isthmus.dev/isthmus/mesh"
-	"isthmus.dev/isthmus/proxy/internal/external"
+	"isthmus.dev/isthmus/mesh/ipstack"
+	"isthmus.dev/isthmus/proxy/dns/external"
 )
 
 // A ServiceEntry replaces only the address records of its hosts. The upstream servers remain responsible for the rest.

@@ -10,8 +10,8 @@ import (
 
 	wire "github.com/miekg/dns"
 
-	"isthmus.dev/isthmus/api/workload"
-	"isthmus.dev/isthmus/proxy/internal/external"
+	"isthmus.dev/isthmus/api/workloadpb"
+	"isthmus.dev/isthmus/proxy/dns/external"
 	"isthmus.dev/isthmus/trust/store"
 	"isthmus.dev/isthmus/xds"
 )
@@ -77,7 +77,7 @@ func TestEntryReplacesOnlyAddresses(t *testing.T) {
 	table, state := map[string]netip.Addr{}, xds.State{}
 	for i, host := range []string{"db.example", "*.wild.example", "invented.example", "*.corp.example"} {
 		table[host] = netip.AddrFrom4([4]byte{240, 240, 0, byte(i + 1)})
-		r, err := xds.New(host, &workload.NameTable{
+		r, err := xds.New(host, &workloadpb.NameTable{
 			Addresses: map[string]string{host: table[host].String()}, EntryPorts: []uint32{80}, EntryResolves: i < 2,
 		})
 		if err != nil {

@@ -6,8 +6,8 @@ import (
 
 	wire "github.com/miekg/dns"
 
-	"isthmus.dev/isthmus/internal/ipstack"
-	"isthmus.dev/isthmus/proxy/internal/external"
+	"isthmus.dev/isthmus/mesh/ipstack"
+	"isthmus.dev/isthmus/proxy/dns/external"
 )
 
 // show gives the virtual IPs of a new table the form of the cluster's primary family.

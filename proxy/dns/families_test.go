@@ -9,10 +9,10 @@ import (
 
 	wire "github.com/miekg/dns"
 
-	"isthmus.dev/isthmus/api/workload"
-	"isthmus.dev/isthmus/internal/ipstack"
-	"isthmus.dev/isthmus/proxy/internal/external"
-	"isthmus.dev/isthmus/proxy/internal/proxytest"
+	"isthmus.dev/isthmus/api/workloadpb"
+	"isthmus.dev/isthmus/mesh/ipstack"
+	"isthmus.dev/isthmus/proxy/dns/external"
+	"isthmus.dev/isthmus/proxy/proxytest"
 	"isthmus.dev/isthmus/trust/store"
 	"isthmus.dev/isthmus/xds"
 )
@@ -42,7 +42,7 @@ func TestVirtualIPsFollowTheFamilies(t *testing.T) {
 		table, state := map[string]netip.Addr{}, xds.State{}
 		for i, host := range hosts {
 			table[host] = netip.AddrFrom4([4]byte{240, 240, 0, byte(i + 1)})
-			names := &workload.NameTable{Addresses: map[string]string{host: table[host].String()}, EntryPorts: []uint32{80}}
+			names := &workloadpb.NameTable{Addresses: map[string]string{host: table[host].String()}, EntryPorts: []uint32{80}}
 			state = state.Apply(xds.NameTableType, []xds.Resource{proxytest.Must(xds.New(host, names))(t)}, nil)
 		}
 		s.SetTable(table)

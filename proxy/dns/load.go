@@ -7,8 +7,8 @@ import (
 
 	wire "github.com/miekg/dns"
 
-	"isthmus.dev/isthmus/internal/ipstack"
 	"isthmus.dev/isthmus/mesh"
+	"isthmus.dev/isthmus/mesh/ipstack"
 )
 
 // maxWaiting limits the queries that wait for a host to be loaded.

@@ -6,7 +6,7 @@ import (
 
 	wire "github.com/miekg/dns"
 
-	"isthmus.dev/isthmus/proxy/internal/external"
+	"isthmus.dev/isthmus/proxy/dns/external"
 )
 
 // entryOf returns the table's key for a canonical name, which may be a wildcard, or "".

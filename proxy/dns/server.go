@@ -27,10 +27,10 @@ import (
 	"golang.org/x/sync/semaphore"
 	"golang.org/x/sys/unix"
 
-	"isthmus.dev/isthmus/internal/foreign"
 	"isthmus.dev/isthmus/internal/hint"
-	"isthmus.dev/isthmus/internal/ipstack"
-	"isthmus.dev/isthmus/proxy/internal/external"
+	"isthmus.dev/isthmus/internal/untrusted"
+	"isthmus.dev/isthmus/mesh/ipstack"
+	"isthmus.dev/isthmus/proxy/dns/external"
 )
 
 // Defaults and bounds.
@@ -351,7 +351,7 @@ func (s *Server) serveConn(ctx context.Context, conn net.Conn) {
 
 // readMessage reads one message with its length (RFC 1035, section 4.2.2).
 func readMessage(r io.Reader) (*wire.Msg, error) {
-	framed := foreign.From("DNS over TCP", r, 2+wire.MaxMsgSize)
+	framed := untrusted.From("DNS over TCP", r, 2+wire.MaxMsgSize)
 	bytes := framed.Frame("message", wire.MaxMsgSize)
 	if err := framed.Err(); err != nil {
 		return nil, err
@@ -361,7 +361,7 @@ func readMessage(r io.Reader) (*wire.Msg, error) {
 
 // unpack decodes a message. A fault of the library costs that message.
 func unpack(bytes []byte) (message *wire.Msg, err error) {
-	defer foreign.Guard(nil, "DNS message", "", &err)
+	defer untrusted.Guard(nil, "DNS message", "", &err)
 	message = new(wire.Msg)
 	return message, message.Unpack(bytes)
 }

@@ -17,7 +17,7 @@ import (
 	wire "github.com/miekg/dns"
 
 	"isthmus.dev/isthmus/internal/hint"
-	"isthmus.dev/isthmus/internal/testport"
+	"isthmus.dev/isthmus/test/kit/testport"
 )
 
 // start runs a server on loopback with the table of these tests, unless it has none yet.

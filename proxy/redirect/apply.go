@@ -11,10 +11,8 @@ import (
 	"github.com/vishvananda/netlink"
 	"golang.org/x/sys/unix"
 
-	"isthmus.dev/isthmus/internal/finhold"
 	"isthmus.dev/isthmus/internal/hint"
-	"isthmus.dev/isthmus/internal/ipstack"
-	"isthmus.dev/isthmus/internal/nftip"
+	"isthmus.dev/isthmus/mesh/ipstack"
 )
 
 // Offsets in bytes: in the TCP and UDP headers, which agree (RFC 9293, section 3.1; RFC 768).
@@ -47,13 +45,13 @@ func Apply(plan Plan) error {
 	return nil
 }
 
-// HoldWebSockets adds the rules of [finhold.WebSockets] to the plan's tables, after each Apply. A pod works without them.
+// HoldWebSockets adds the rules of [HoldWebSocketFIN] to the plan's tables, after each Apply. A pod works without them.
 func HoldWebSockets(plan Plan) error {
 	var tables []*nftables.Table
 	for _, f := range families(plan.IPv6) {
 		tables = append(tables, &nftables.Table{Family: f.Table, Name: plan.Table})
 	}
-	return finhold.WebSockets(tables...)
+	return HoldWebSocketFIN(tables...)
 }
 
 // addSource6 makes the address from which the sidecar calls its application a local one, as all of 127.0.0.0/8 is.
@@ -68,7 +66,7 @@ func addSource6() error {
 }
 
 // add adds the table of one family to a transaction.
-func (p Plan) add(conn *nftables.Conn, f nftip.Family) error {
+func (p Plan) add(conn *nftables.Conn, f Family) error {
 	kernel := &nftables.Table{Family: f.Table, Name: p.Table}
 	// Adding what exists is no error and deleting what does not is one, so: add, delete, add. The transaction is
 	// committed as a whole, and the rules before it apply until then.
@@ -90,7 +88,7 @@ func (p Plan) add(conn *nftables.Conn, f nftip.Family) error {
 		}
 	}
 	if port := p.inboundPort(); port != 0 {
-		return finhold.Add(conn, kernel, port)
+		return HoldFIN(conn, kernel, port)
 	}
 	return nil
 }
@@ -153,7 +151,7 @@ func matches(rule Rule) []expr.Any {
 		equal(&expr.Meta{Key: expr.MetaKeySKUID, Register: register}, binaryutil.NativeEndian.PutUint32(rule.User))
 	}
 	if rule.From.IsValid() {
-		equal(nftip.Of(rule.From).Source(register), rule.From.AsSlice())
+		equal(FamilyOf(rule.From).Source(register), rule.From.AsSlice())
 	}
 	if rule.InInterface != "" {
 		equal(&expr.Meta{Key: expr.MetaKeyIIFNAME, Register: register}, interfaceName(rule.InInterface))
@@ -202,7 +200,7 @@ func expressions(rule Rule) []expr.Any {
 
 // destination compares the network of a packet's destination with network.
 func destination(op expr.CmpOp, network netip.Prefix) []expr.Any {
-	return append([]expr.Any{nftip.Of(network.Addr()).Destination(register)}, nftip.Within(register, op, network)...)
+	return append([]expr.Any{FamilyOf(network.Addr()).Destination(register)}, Within(register, op, network)...)
 }
 
 // interfaceName is the name as the kernel compares it: all of IFNAMSIZ bytes.

@@ -4,9 +4,8 @@ import (
 	"fmt"
 
 	"isthmus.dev/isthmus/internal/hint"
-	"isthmus.dev/isthmus/internal/ipstack"
-	"isthmus.dev/isthmus/internal/vipnat"
 	"isthmus.dev/isthmus/mesh"
+	"isthmus.dev/isthmus/mesh/ipstack"
 )
 
 const externalTable = "isthmus_external"
@@ -15,14 +14,14 @@ const externalTable = "isthmus_external"
 // network namespace of the calling thread. It needs CAP_NET_ADMIN there.
 func TranslateExternal(config Config) error {
 	config = config.withDefaults()
-	nat := vipnat.Config{
+	nat := VIPNAT{
 		Table: externalTable, Virtual: mesh.Virtual,
 		Mark: config.Mark, User: config.User, Port: config.InboundPort, Priority: outputPriority + 1,
 	}
-	err := vipnat.Install(nat)
+	err := InstallVIPNAT(nat)
 	if err == nil && config.IPv6 {
 		nat.Virtual = ipstack.Virtual6
-		err = vipnat.Install(nat)
+		err = InstallVIPNAT(nat)
 	}
 	if err != nil {
 		return hint.Wrap(fmt.Errorf("UDP and excluded ports will not reach the hosts of ServiceEntries: %w", err),

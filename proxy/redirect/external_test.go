@@ -5,15 +5,13 @@ import (
 	"os/exec"
 	"strings"
 	"testing"
-
-	"isthmus.dev/isthmus/internal/vipnat"
 )
 
 func TestKernelExcludedPortReachesTheRealAddress(t *testing.T) {
 	network(t).do(t, func() error { listen(t, "remote", remoteAddress+":8080"); return nil })
 	config := Config{ExcludeOutbound: []uint16{8080}}
 	sidecar(t, config)
-	nat, vip := vipnat.Config{Mark: DefaultMark, Port: DefaultInboundPort}, netip.MustParseAddr("240.240.0.9")
+	nat, vip := VIPNAT{Mark: DefaultMark, Port: DefaultInboundPort}, netip.MustParseAddr("240.240.0.9")
 	if err := nat.Set(vip, netip.MustParseAddr(remoteAddress), false); err == nil {
 		t.Error("a translation without its rules reports no error")
 	}
@@ -38,7 +36,7 @@ func TestKernelTranslationCanBeSavedAndRestored(t *testing.T) {
 	if err := TranslateExternal(Config{}); err != nil {
 		t.Fatal(err)
 	}
-	nat := vipnat.Config{Mark: DefaultMark, Port: DefaultInboundPort}
+	nat := VIPNAT{Mark: DefaultMark, Port: DefaultInboundPort}
 	if err := nat.Set(netip.MustParseAddr("240.240.0.9"), netip.MustParseAddr(remoteAddress), false); err != nil {
 		t.Fatal(err)
 	}

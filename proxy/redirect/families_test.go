@@ -13,8 +13,6 @@ import (
 	"time"
 
 	"github.com/vishvananda/netlink"
-
-	"isthmus.dev/isthmus/internal/vipnat"
 )
 
 // networkWithIPv6 gives the pod fd00::10 and a default route to fd00::1.
@@ -73,7 +71,7 @@ func TestKernelRedirectsIPv6ByTheSameRules(t *testing.T) {
 		greet(t, name, address)
 	}
 	beside.do(t, func() error { greet(t, "remote", "[::]:8080"); greet(t, "database", "[::]:5432"); return nil })
-	nat := vipnat.Config{Mark: DefaultMark, Port: DefaultInboundPort}
+	nat := VIPNAT{Mark: DefaultMark, Port: DefaultInboundPort}
 	for _, address := range []string{"fd00::10", "fd00::1"} { // the name moves
 		if err := nat.Set(netip.MustParseAddr("240.240.0.9"), netip.MustParseAddr(address), true); err != nil {
 			t.Fatal(err)

@@ -12,7 +12,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"isthmus.dev/isthmus/internal/hint"
-	"isthmus.dev/isthmus/internal/ipstack"
+	"isthmus.dev/isthmus/mesh/ipstack"
 )
 
 // Pod is the redirect of a Kubernetes pod, as the arguments of its injected init container specify it.

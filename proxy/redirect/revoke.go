@@ -15,7 +15,6 @@ import (
 	"golang.org/x/sys/unix"
 
 	"isthmus.dev/isthmus/internal/hint"
-	"isthmus.dev/isthmus/internal/nftip"
 )
 
 // Envoy cannot close one chosen connection, and the kernel does so only for a process with CAP_NET_ADMIN, which an
@@ -60,7 +59,7 @@ func AllowRevoke(config Config) error {
 	return cmp.Or(errs...)
 }
 
-func allowRevoke(config Config, f nftip.Family) error {
+func allowRevoke(config Config, f Family) error {
 	conn, err := nftables.New()
 	if err != nil {
 		return explain(fmt.Errorf("open nftables: %w", err))
@@ -81,7 +80,7 @@ func allowRevoke(config Config, f nftip.Family) error {
 		chain := conn.AddChain(&nftables.Chain{Table: kernel, Name: name, Type: nftables.ChainTypeFilter, Hooknum: hook, Priority: &priority})
 		conn.AddRule(&nftables.Rule{Table: kernel, Chain: chain, Exprs: append(matches(match), slices.Concat(rest...)...)})
 	}
-	const first = nftip.Key
+	const first = addressRegister
 	load := func(register uint32, base expr.PayloadBase, offset, length uint32) expr.Any {
 		return &expr.Payload{DestRegister: register, Base: base, Offset: offset, Len: length}
 	}

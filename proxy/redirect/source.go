@@ -9,7 +9,6 @@ import (
 	"golang.org/x/sys/unix"
 
 	"isthmus.dev/isthmus/internal/hint"
-	"isthmus.dev/isthmus/internal/nftip"
 	"isthmus.dev/isthmus/mesh"
 )
 
@@ -52,7 +51,7 @@ func PreserveSource(config Config) error {
 		)})
 	}
 	add("to_pod", nftables.ChainHookOutput, outputPriority-1, "",
-		nftip.IPv4.Source(register), expr.NATTypeDestNAT)
+		IPv4.Source(register), expr.NATTypeDestNAT)
 	add("from_client", nftables.ChainHookPostrouting, *nftables.ChainPriorityNATSource-1, "lo",
 		&expr.Ct{Register: register, Key: expr.CtKeyDST}, expr.NATTypeSourceNAT) // direction 0 is the original one
 	if err := conn.Flush(); err != nil {

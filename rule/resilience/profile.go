@@ -8,8 +8,7 @@ import (
 	corev3 "github.com/envoyproxy/go-control-plane/envoy/config/core/v3"
 	httpv3 "github.com/envoyproxy/go-control-plane/envoy/extensions/upstreams/http/v3"
 
-	"isthmus.dev/isthmus/internal/ping"
-	"isthmus.dev/isthmus/internal/tcpkeepalive"
+	"isthmus.dev/isthmus/xds/tuning"
 )
 
 // Profile selects when a proxy gives up on a silent peer and ends the requests in flight to it. Under every profile the
@@ -27,7 +26,7 @@ const (
 
 const (
 	// GiveUpTimeout is how long a peer may be silent under the Patient profile.
-	GiveUpTimeout = ping.Timeout
+	GiveUpTimeout = tuning.PingTimeout
 	// GatewayAddressTimeout limits the TCP handshake with one of several gateway addresses. It allows for one lost SYN,
 	// and leaves time to try the next address before GiveUpTimeout.
 	GatewayAddressTimeout = 2500 * time.Millisecond
@@ -60,7 +59,7 @@ func (p Profile) HTTP2(connect time.Duration) (*httpv3.HttpProtocolOptions, *cor
 
 // TCPKeepalive keeps idle connections known to load balancers and NAT gateways, which forget them after 60 s or more.
 // It also closes connections whose peer has been unreachable for 130 s.
-func TCPKeepalive() *corev3.TcpKeepalive { return tcpkeepalive.Standard() }
+func TCPKeepalive() *corev3.TcpKeepalive { return tuning.StandardKeepalive() }
 
 // KeptAlive returns the options of an Envoy cluster whose connections use [TCPKeepalive].
 func KeptAlive() *clusterv3.UpstreamConnectionOptions {

@@ -4,7 +4,7 @@
 // A call leaves an endpoint that is dead, frozen or cut off by what the sidecar itself sees (passive health); nothing here
 // waits for a control plane. retry.go says when a request is tried again, budget.go how often at most after an answer,
 // profile.go when a connection is given up, and cluster.go when an endpoint is ejected. The agent avoids silent peers before
-// either happens (proxy/internal/suspect). docs/design/routing.md#failover gives the reasons.
+// either happens (proxy/tcpconn/suspect). docs/design/routing.md#failover gives the reasons.
 package resilience
 
 import (

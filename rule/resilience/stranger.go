@@ -7,7 +7,7 @@ import (
 	"google.golang.org/protobuf/types/known/durationpb"
 	"google.golang.org/protobuf/types/known/wrapperspb"
 
-	"isthmus.dev/isthmus/internal/flowcontrol"
+	"isthmus.dev/isthmus/xds/tuning"
 )
 
 // Bounds of what callers from outside send and of how long they may take, as Envoy advises at the edge
@@ -37,7 +37,7 @@ func Stranger() *corev3.HttpProtocolOptions {
 func StrangerHTTP2() *corev3.Http2ProtocolOptions {
 	return &corev3.Http2ProtocolOptions{
 		MaxConcurrentStreams: wrapperspb.UInt32(100), InitialStreamWindowSize: wrapperspb.UInt32(64 << 10),
-		InitialConnectionWindowSize: wrapperspb.UInt32(flowcontrol.ConnectionWindow), OverrideStreamErrorOnInvalidHttpMessage: wrapperspb.Bool(true),
+		InitialConnectionWindowSize: wrapperspb.UInt32(tuning.ConnectionWindow), OverrideStreamErrorOnInvalidHttpMessage: wrapperspb.Bool(true),
 	}
 }
 

@@ -7,8 +7,8 @@ import (
 
 	"isthmus.dev/isthmus/demo/control"
 	"isthmus.dev/isthmus/demo/topology"
-	"isthmus.dev/isthmus/test/internal/testbed"
-	"isthmus.dev/isthmus/test/internal/traffic"
+	"isthmus.dev/isthmus/test/kit/loadgen"
+	"isthmus.dev/isthmus/test/kit/testbed"
 )
 
 // BenchmarkNewAddress replaces the IP address of the only exporter's east-west gateway under 200 requests per second on a fixed
@@ -47,7 +47,7 @@ func BenchmarkNewAddress(b *testing.B) {
 				injectFault(sub, bed, control.Kill, "east/controlplane")
 				defer injectFault(sub, bed, control.Restore, "east/controlplane")
 			}
-			run := client.Start(sub, traffic.Config{Host: testbed.Host(row.cluster), Rate: faultRate})
+			run := client.Start(sub, loadgen.Config{Host: testbed.Host(row.cluster), Rate: faultRate})
 			measureNewAddress(sub, run, func() time.Time { return balancers[row.cluster].replace(sub, row.delay) })
 		})
 	}
@@ -93,9 +93,9 @@ func (l *loadBalancer) replace(b *testing.B, delay time.Duration) (accepting tim
 func measureNewAddress(b *testing.B, run *testbed.Run, replace func() time.Time) {
 	const stalled = 1500 * time.Millisecond // a second more than the slow POSTs take
 	f, busy := figures{}, load()
-	succeeded := func(r traffic.Request) bool { return r.Err == "" }
-	steady := func(since time.Time) func(traffic.Requests) bool {
-		return func(rs traffic.Requests) bool {
+	succeeded := func(r loadgen.Request) bool { return r.Err == "" }
+	steady := func(since time.Time) func(loadgen.Requests) bool {
+		return func(rs loadgen.Requests) bool {
 			return len(rs.Since(since).Where(succeeded).LastStreak(3*faultRate)) > 0
 		}
 	}

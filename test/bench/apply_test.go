@@ -10,9 +10,9 @@ import (
 	"testing"
 	"time"
 
+	"isthmus.dev/isthmus/api/rpc/adminrpc"
 	"isthmus.dev/isthmus/config"
-	"isthmus.dev/isthmus/internal/rpc/profileadmin"
-	"isthmus.dev/isthmus/test/meshtest"
+	"isthmus.dev/isthmus/test/kit/meshtest"
 )
 
 var planeProfiles = flag.String("plane-profiles", "", "directory for the control plane's profiles in CoreApply and OnDemandScale")
@@ -24,7 +24,7 @@ func (p *plane) profile(name, kind string, seconds uint32) {
 	}
 	ctx, cancel := within(p.b)
 	defer cancel()
-	r, err := profileadmin.NewProfilerClient(p.cluster.Admin()).Profile(ctx, &profileadmin.ProfileRequest{Profile: kind, Seconds: seconds})
+	r, err := adminrpc.NewProfilerClient(p.cluster.Admin()).Profile(ctx, &adminrpc.ProfileRequest{Profile: kind, Seconds: seconds})
 	if err == nil {
 		err = os.WriteFile(filepath.Join(*planeProfiles, strings.ReplaceAll(p.b.Name()+"-"+name, "/", "-")+".gz"), r.GetGzip(), 0o600)
 	}

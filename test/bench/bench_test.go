@@ -2,7 +2,7 @@
 //
 // It drives whole federations with the public commands, as package e2e does, and measures from outside: a watch beside
 // the command, a client in a pod, the kernel's count of a process's memory. The benchmarks named Core run one control
-// plane, the program, and are its proxies themselves (test/meshtest). Each figure is the median of several runs,
+// plane, the program, and are its proxies themselves (test/kit/meshtest). Each figure is the median of several runs,
 // beside a baseline of the same run, and beside the machine's load. Nothing here passes or fails by time.
 package bench
 
@@ -26,7 +26,7 @@ import (
 
 	"isthmus.dev/isthmus/demo/control"
 	"isthmus.dev/isthmus/demo/host"
-	"isthmus.dev/isthmus/test/internal/testbed"
+	"isthmus.dev/isthmus/test/kit/testbed"
 )
 
 const domain = ".shop.svc.clusterset.local"

@@ -13,8 +13,8 @@ import (
 	"testing"
 	"time"
 
-	adminpb "isthmus.dev/isthmus/api/admin"
-	"isthmus.dev/isthmus/test/meshtest/crowd"
+	"isthmus.dev/isthmus/api/adminpb"
+	"isthmus.dev/isthmus/test/kit/meshtest/crowd"
 )
 
 var (

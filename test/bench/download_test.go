@@ -5,8 +5,8 @@ import (
 	"testing"
 	"time"
 
-	"isthmus.dev/isthmus/test/internal/testbed"
-	"isthmus.dev/isthmus/test/internal/traffic"
+	"isthmus.dev/isthmus/test/kit/loadgen"
+	"isthmus.dev/isthmus/test/kit/testbed"
 )
 
 // BenchmarkDownload downloads 200 MiB from another cluster over real TCP with a round trip of 100 ms, from an http port and
@@ -18,7 +18,7 @@ func BenchmarkDownload(b *testing.B) {
 	const size = 200 << 20
 	d, _ := up(b, "--clusters", "2", "--no-app")
 	bed := testbed.New(b, d.dir)
-	_, err := bed.StartResponder(b.Context(), "west", bed.Replica(b, "west", "files", "files-1").Name, func(traffic.Receipt) {})
+	_, err := bed.StartResponder(b.Context(), "west", bed.Replica(b, "west", "files", "files-1").Name, func(loadgen.Receipt) {})
 	if err != nil {
 		b.Fatal(err)
 	}
@@ -26,16 +26,16 @@ func BenchmarkDownload(b *testing.B) {
 	if err != nil {
 		b.Fatal(err)
 	}
-	ports, id := map[traffic.Kind]int{traffic.CallGet: traffic.HTTPPort, traffic.CallTCP: traffic.TCPPort}, 0
-	download := func(kind traffic.Kind, bytes int) (failure string) {
+	ports, id := map[loadgen.Kind]int{loadgen.CallGet: loadgen.HTTPPort, loadgen.CallTCP: loadgen.TCPPort}, 0
+	download := func(kind loadgen.Kind, bytes int) (failure string) {
 		id++
 		host := testbed.Host("files")
-		return caller.Do(b.Context(), traffic.Call{
-			Order:   traffic.Order{ID: id, Kind: kind, Down: bytes},
+		return caller.Do(b.Context(), loadgen.Call{
+			Order:   loadgen.Order{ID: id, Kind: kind, Down: bytes},
 			Address: fmt.Sprint(host, ":", ports[kind]), Host: host, Path: "/", Patience: 2 * time.Minute,
 		}).Err
 	}
-	rate := func(kind traffic.Kind) float64 {
+	rate := func(kind loadgen.Kind) float64 {
 		start := time.Now()
 		if failure := download(kind, size); failure != "" {
 			b.Fatalf("%s: %s", kind, failure)
@@ -48,7 +48,7 @@ func BenchmarkDownload(b *testing.B) {
 	defer bed.Distant("west", "east", 100*time.Millisecond)(b)()
 	f, busy := figures{}, load()
 	for range 3 {
-		overTCP, overHTTP := rate(traffic.CallTCP), rate(traffic.CallGet)
+		overTCP, overHTTP := rate(loadgen.CallTCP), rate(loadgen.CallGet)
 		f.add("tcp MB/s", overTCP)
 		f.add("http MB/s", overHTTP)
 		f.add("http÷tcp", overHTTP/overTCP)

@@ -5,8 +5,8 @@ import (
 	"testing"
 	"time"
 
-	"isthmus.dev/isthmus/test/internal/testbed"
-	"isthmus.dev/isthmus/test/internal/traffic"
+	"isthmus.dev/isthmus/test/kit/loadgen"
+	"isthmus.dev/isthmus/test/kit/testbed"
 )
 
 // BenchmarkDrain drains and undrains a cluster under the mixed load of BenchmarkFaults: 200 requests per second on a fixed
@@ -58,7 +58,7 @@ func measureDrain(b *testing.B, f figures, s testbed.Scenario) {
 	f.add("cut", float64(len(report.Cut())))
 
 	// A request that was due before the undrain may have waited until after it, so only finished ones count.
-	arrived := all.Since(trial.Injected).Where(func(r traffic.Request) bool {
+	arrived := all.Since(trial.Injected).Where(func(r loadgen.Request) bool {
 		return trial.ServedByVictim(r) && finished(r).Before(trial.Restored)
 	})
 	var last time.Duration
@@ -72,7 +72,7 @@ func measureDrain(b *testing.B, f figures, s testbed.Scenario) {
 		back = min(back, finished(r).Sub(trial.Restored))
 	}
 	f.add("back s", back.Seconds())
-	for name, rs := range map[string]traffic.Requests{"before": all.Before(trial.Injected), "during": all.Since(trial.Injected)} {
+	for name, rs := range map[string]loadgen.Requests{"before": all.Before(trial.Injected), "during": all.Since(trial.Injected)} {
 		f.ms(name+" p90 ms", rs.Percentile(90))
 		f.ms(name+" p99 ms", rs.Percentile(99))
 	}

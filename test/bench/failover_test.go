@@ -7,8 +7,8 @@ import (
 	"testing"
 	"time"
 
-	"isthmus.dev/isthmus/test/internal/testbed"
-	"isthmus.dev/isthmus/test/internal/traffic"
+	"isthmus.dev/isthmus/test/kit/loadgen"
+	"isthmus.dev/isthmus/test/kit/testbed"
 )
 
 const faultRate = 200 // requests per second
@@ -115,17 +115,17 @@ func measureFault(b *testing.B, s testbed.Scenario, length time.Duration, avoid 
 	f.add("cut", float64(len(report.Cut())))
 	f.ms("slowest ms", all.Percentile(100))
 	f.ms("slowest GET ms", all.Method(http.MethodGet).Percentile(100))
-	before := all.Where(func(r traffic.Request) bool { return finished(r).Before(trial.Injected) })
+	before := all.Where(func(r loadgen.Request) bool { return finished(r).Before(trial.Injected) })
 	during := all.Since(trial.Injected).Before(trial.Restored)
 	after := during.Since(trial.Injected.Add(settling))
-	for name, rs := range map[string]traffic.Requests{"before": before, "after": after} {
+	for name, rs := range map[string]loadgen.Requests{"before": before, "after": after} {
 		f.ms(name+" p50 ms", rs.Percentile(50))
 		f.ms(name+" p90 ms", rs.Percentile(90))
 		f.ms(name+" p99 ms", rs.Percentile(99))
 	}
 
 	// A request that was due just before the repair may have been sent after it.
-	tried := during.Before(trial.Restored.Add(-50 * time.Millisecond)).Where(func(r traffic.Request) bool { return !trial.Avoided(r) })
+	tried := during.Before(trial.Restored.Add(-50 * time.Millisecond)).Where(func(r loadgen.Request) bool { return !trial.Avoided(r) })
 	var elsewhere time.Duration
 	for _, r := range tried {
 		elsewhere = max(elsewhere, r.Due.Sub(trial.Injected))
@@ -142,4 +142,4 @@ func measureFault(b *testing.B, s testbed.Scenario, length time.Duration, avoid 
 	f.report(b, busy)
 }
 
-func finished(r traffic.Request) time.Time { return r.Due.Add(r.Delay + r.Latency) }
+func finished(r loadgen.Request) time.Time { return r.Due.Add(r.Delay + r.Latency) }

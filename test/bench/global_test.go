@@ -7,8 +7,8 @@ import (
 	"testing"
 	"time"
 
-	"isthmus.dev/isthmus/test/internal/testbed"
-	"isthmus.dev/isthmus/test/internal/traffic"
+	"isthmus.dev/isthmus/test/kit/loadgen"
+	"isthmus.dev/isthmus/test/kit/testbed"
 )
 
 const splitRules = `
@@ -44,7 +44,7 @@ func BenchmarkSplit(b *testing.B) {
 	awaitEndpoints(b, d, "split", 2)
 
 	busy, f := load(), figures{}
-	run := client.Start(b, traffic.Config{Host: testbed.Host("split"), Rate: faultRate})
+	run := client.Start(b, loadgen.Config{Host: testbed.Host("split"), Rate: faultRate})
 	time.Sleep(2 * time.Second) // connections open
 	began := time.Now()
 	time.Sleep(window)
@@ -58,8 +58,8 @@ func BenchmarkSplit(b *testing.B) {
 
 	f.add("failed GET", float64(len(all.Method(http.MethodGet).Failed())))
 	f.add("failed POST", float64(len(all.Method(http.MethodPost).Failed())))
-	for name, rs := range map[string]traffic.Requests{
-		"before": all.Where(func(r traffic.Request) bool { return finished(r).Before(injected) }),
+	for name, rs := range map[string]loadgen.Requests{
+		"before": all.Where(func(r loadgen.Request) bool { return finished(r).Before(injected) }),
 		"after":  all.Since(injected.Add(settling)).Before(restored),
 		"back":   all.Since(restored.Add(window)),
 	} {
@@ -71,7 +71,7 @@ func BenchmarkSplit(b *testing.B) {
 	f.report(b, busy)
 }
 
-func percentOf(some, all traffic.Requests) float64 {
+func percentOf(some, all loadgen.Requests) float64 {
 	return 100 * float64(len(some)) / float64(len(all))
 }
 
@@ -135,16 +135,16 @@ func BenchmarkSpillOnLoad(b *testing.B) {
 			busy, f := load(), figures{}
 			var runs []*testbed.Run
 			for _, client := range clients[:row.clients] {
-				rate := pods * traffic.LimitedRate * row.percent / 100 / row.clients
-				runs = append(runs, client.Start(b, traffic.Config{Host: testbed.Host("limited"), Rate: rate}))
+				rate := pods * loadgen.LimitedRate * row.percent / 100 / row.clients
+				runs = append(runs, client.Start(b, loadgen.Config{Host: testbed.Host("limited"), Rate: rate}))
 			}
 			began := time.Now()
 			time.Sleep(length)
-			var all traffic.Requests
+			var all loadgen.Requests
 			for _, run := range runs {
 				all = append(all, run.Stop(b).Requests.Since(began).Before(began.Add(length))...)
 			}
-			local := all.Where(func(r traffic.Request) bool { return strings.HasPrefix(r.Server, "east/") })
+			local := all.Where(func(r loadgen.Request) bool { return strings.HasPrefix(r.Server, "east/") })
 			f.add("requests", float64(len(all)))
 			f.add("failed", float64(len(all.Failed())))
 			f.add("local %", percentOf(local, all))

@@ -12,10 +12,10 @@ import (
 	"testing"
 	"time"
 
-	adminpb "isthmus.dev/isthmus/api/admin"
-	"isthmus.dev/isthmus/internal/rpc/profileadmin"
+	"isthmus.dev/isthmus/api/adminpb"
+	"isthmus.dev/isthmus/api/rpc/adminrpc"
 	"isthmus.dev/isthmus/mesh"
-	"isthmus.dev/isthmus/test/meshtest/crowd"
+	"isthmus.dev/isthmus/test/kit/meshtest/crowd"
 )
 
 var (
@@ -34,7 +34,7 @@ type hubBench struct {
 }
 
 // BenchmarkFederationHub measures a real control plane that is the authority and exports ten services to every member, with one
-// real sidecar. The other members are light (test/meshtest/crowd), with real TLS. -members includes the hub and the last to join.
+// real sidecar. The other members are light (test/kit/meshtest/crowd), with real TLS. -members includes the hub and the last to join.
 //
 //	hub-added-RSS-MiB   the idle hub's RSS, less its RSS without other members; the goal at 1,000 members is 120
 //	hub-idle-CPU-%      of one core; the goal is 5
@@ -173,8 +173,8 @@ func (h *hubBench) profile(ctx context.Context, phase string, names ...string) {
 }
 
 func (h *hubBench) writeProfile(ctx context.Context, name, path string) error {
-	request := &profileadmin.ProfileRequest{Profile: name, Seconds: 20}
-	response, err := profileadmin.NewProfilerClient(h.cluster.Admin()).Profile(ctx, request)
+	request := &adminrpc.ProfileRequest{Profile: name, Seconds: 20}
+	response, err := adminrpc.NewProfilerClient(h.cluster.Admin()).Profile(ctx, request)
 	if err != nil {
 		return err
 	}

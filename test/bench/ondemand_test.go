@@ -11,7 +11,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"isthmus.dev/isthmus/proxy/dns"
-	"isthmus.dev/isthmus/test/meshtest"
+	"isthmus.dev/isthmus/test/kit/meshtest"
 	"isthmus.dev/isthmus/xds"
 )
 

@@ -19,7 +19,7 @@ import (
 	"isthmus.dev/isthmus/config"
 	"isthmus.dev/isthmus/discovery/etcd"
 	"isthmus.dev/isthmus/mesh"
-	"isthmus.dev/isthmus/test/meshtest"
+	"isthmus.dev/isthmus/test/kit/meshtest"
 )
 
 // Sizes of the benchmarks of the core; the defaults are those of the figures in docs/performance.md. A small run:

@@ -11,7 +11,7 @@ import (
 	"testing"
 
 	"isthmus.dev/isthmus/demo/call"
-	"isthmus.dev/isthmus/internal/testport"
+	"isthmus.dev/isthmus/test/kit/testport"
 )
 
 // replay is the part of two sidecars' configuration that a request from east to reviews in north passes through. It runs in

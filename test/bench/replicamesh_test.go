@@ -13,16 +13,16 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
-	adminpb "isthmus.dev/isthmus/api/admin"
+	"isthmus.dev/isthmus/api/adminpb"
+	"isthmus.dev/isthmus/api/rpc/transport"
 	"isthmus.dev/isthmus/config"
 	"isthmus.dev/isthmus/discovery/etcd"
 	"isthmus.dev/isthmus/internal/backoff"
-	"isthmus.dev/isthmus/internal/transport"
 	"isthmus.dev/isthmus/mesh"
 	"isthmus.dev/isthmus/mesh/traffic"
-	"isthmus.dev/isthmus/test/internal/replicaset"
-	"isthmus.dev/isthmus/test/internal/simsidecar"
-	"isthmus.dev/isthmus/test/meshtest"
+	"isthmus.dev/isthmus/test/kit/meshtest"
+	"isthmus.dev/isthmus/test/kit/replicaset"
+	"isthmus.dev/isthmus/test/kit/simsidecar"
 )
 
 var replicaFleet = flag.Int("replica-proxies", 3000, "sidecars in the benchmarks of replicas; at least 120")

@@ -9,8 +9,8 @@ import (
 	"text/tabwriter"
 	"time"
 
-	"isthmus.dev/isthmus/test/internal/replicaset"
-	"isthmus.dev/isthmus/test/internal/simsidecar"
+	"isthmus.dev/isthmus/test/kit/replicaset"
+	"isthmus.dev/isthmus/test/kit/simsidecar"
 )
 
 var steadyPeriod = flag.Duration("steady", 40*time.Second, "how long BenchmarkReplicaLoad measures after the sidecars have connected")

@@ -14,8 +14,8 @@ import (
 	"time"
 
 	"isthmus.dev/isthmus/config"
-	"isthmus.dev/isthmus/internal/reserve"
-	"isthmus.dev/isthmus/test/meshtest"
+	"isthmus.dev/isthmus/test/kit/meshtest"
+	"isthmus.dev/isthmus/xds/hostload"
 )
 
 var (
@@ -28,7 +28,7 @@ var (
 func BenchmarkReserveCPU(b *testing.B) {
 	before, figures, s := load(), figures{}, size{*reserveServices, 1}
 	planes, proxies := map[string]*plane{}, map[string]*meshtest.Proxy{}
-	for name, keys := range map[string][]string{"without": nil, "with": {reserve.Key}} {
+	for name, keys := range map[string][]string{"without": nil, "with": {hostload.ReserveKey}} {
 		p := newPlane(b, "bench")
 		p.fill(s.ops()...)
 		p.found()
@@ -79,7 +79,7 @@ func movedPod(n int) string {
 
 // BenchmarkReserveMemory measures a real agent with a reserve, and in a cluster that is too large for one.
 func BenchmarkReserveMemory(b *testing.B) {
-	for name, s := range map[string]size{"with": {*reserveServices, 3}, "without": {reserve.MaxHosts + 1, 1}} {
+	for name, s := range map[string]size{"with": {*reserveServices, 3}, "without": {hostload.MaxReserveHosts + 1, 1}} {
 		b.Run(name, func(b *testing.B) {
 			before, figures, p := load(), figures{}, newPlane(b, "bench")
 			p.fill(s.ops()...)

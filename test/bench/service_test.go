@@ -9,9 +9,9 @@ import (
 	"testing"
 	"time"
 
-	adminpb "isthmus.dev/isthmus/api/admin"
+	"isthmus.dev/isthmus/api/adminpb"
 	"isthmus.dev/isthmus/mesh"
-	"isthmus.dev/isthmus/test/meshtest"
+	"isthmus.dev/isthmus/test/kit/meshtest"
 	"isthmus.dev/isthmus/xds"
 )
 

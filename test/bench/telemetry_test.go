@@ -20,7 +20,7 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
-	"isthmus.dev/isthmus/api/admin"
+	"isthmus.dev/isthmus/api/adminpb"
 	"isthmus.dev/isthmus/api/rpc/adminrpc"
 	"isthmus.dev/isthmus/controlplane/telemetry"
 	"isthmus.dev/isthmus/controlplane/telemetry/promapi"
@@ -78,7 +78,7 @@ func (d *demo) callOnce(b *testing.B, from, service string) {
 // known is how many calls for a service in a cluster are known; -1: it is not known how many.
 func (d *demo) known(b *testing.B, client adminrpc.MeshClient, service, cluster string) int {
 	b.Helper()
-	answer, err := client.Stat(b.Context(), &admin.StatRequest{Kind: "service", Namespace: "shop", Name: service, WindowMs: time.Hour.Milliseconds()})
+	answer, err := client.Stat(b.Context(), &adminpb.StatRequest{Kind: "service", Namespace: "shop", Name: service, WindowMs: time.Hour.Milliseconds()})
 	if err != nil {
 		return -1
 	}
@@ -105,7 +105,7 @@ func (d *demo) until(b *testing.B, client adminrpc.MeshClient, service, cluster 
 }
 
 // observing are the packages that are there to count calls and to tell of them.
-var observing = []string{"controlplane/stat", "controlplane/telemetry", "controlplane/trace", "controlplane/otlp", "federation/observe", "mesh/traffic"}
+var observing = []string{"controlplane/telemetry", "federation/observe", "mesh/traffic"}
 
 // BenchmarkAdded is what telemetry adds to the program of a control plane, by the code of all packages that only it needs, and to its
 // memory while it does nothing: a process that keeps counts and has answered a question, beside the same one that does not.

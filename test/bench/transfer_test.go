@@ -5,8 +5,8 @@ import (
 	"testing"
 	"time"
 
-	"isthmus.dev/isthmus/test/internal/testbed"
-	"isthmus.dev/isthmus/test/internal/traffic"
+	"isthmus.dev/isthmus/test/kit/loadgen"
+	"isthmus.dev/isthmus/test/kit/testbed"
 )
 
 // BenchmarkTransfer moves the role of the authority from east to north and back, under the mixed load of BenchmarkFaults: 200
@@ -48,11 +48,11 @@ func BenchmarkTransfer(b *testing.B) {
 	f.add("failed GET", float64(len(all.Method(http.MethodGet).Failed())))
 	f.add("failed POST", float64(len(all.Method(http.MethodPost).Failed())))
 	f.add("cut", float64(len(report.Cut())))
-	var during traffic.Requests
+	var during loadgen.Requests
 	for _, w := range windows {
 		during = append(during, all.Since(w[0]).Before(w[1])...)
 	}
-	for name, rs := range map[string]traffic.Requests{"before": all.Before(trial.Injected), "during": during} {
+	for name, rs := range map[string]loadgen.Requests{"before": all.Before(trial.Injected), "during": during} {
 		f.ms(name+" p90 ms", rs.Percentile(90))
 		f.ms(name+" p99 ms", rs.Percentile(99))
 	}

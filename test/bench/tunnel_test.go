@@ -9,8 +9,8 @@ import (
 	"time"
 
 	"isthmus.dev/isthmus/demo/control"
-	"isthmus.dev/isthmus/test/internal/testbed"
-	"isthmus.dev/isthmus/test/internal/traffic"
+	"isthmus.dev/isthmus/test/kit/loadgen"
+	"isthmus.dev/isthmus/test/kit/testbed"
 )
 
 // BenchmarkTunnel calls a cluster behind NAT through its hub, and in turn the hub's own service, which is the direct path. Each
@@ -33,17 +33,17 @@ func BenchmarkTunnel(b *testing.B) {
 	download := func(service string, size int) (took time.Duration, failure string) {
 		mu.Lock()
 		id++
-		order := traffic.Order{ID: id, Kind: traffic.CallTCP, Down: size}
+		order := loadgen.Order{ID: id, Kind: loadgen.CallTCP, Down: size}
 		mu.Unlock()
-		start, address := time.Now(), fmt.Sprint(testbed.Host(service), ":", traffic.TCPPort)
-		failure = caller.Do(b.Context(), traffic.Call{Order: order, Address: address, Patience: time.Minute}).Err
+		start, address := time.Now(), fmt.Sprint(testbed.Host(service), ":", loadgen.TCPPort)
+		failure = caller.Do(b.Context(), loadgen.Call{Order: order, Address: address, Patience: time.Minute}).Err
 		return time.Since(start), failure
 	}
 	b.Run("idle", func(b *testing.B) { measureIdleTunnel(b, nat) })
 	for cluster, path := range map[string]string{"east": "direct", "west": "tunnel"} {
 		nat.Server(b, cluster, path, path+"-1")
 		files := nat.Replica(b, cluster, path+"-files", path+"-files-1")
-		if _, err := nat.StartResponder(b.Context(), cluster, files.Name, func(traffic.Receipt) {}); err != nil {
+		if _, err := nat.StartResponder(b.Context(), cluster, files.Name, func(loadgen.Receipt) {}); err != nil {
 			b.Fatal(err)
 		}
 		eventually(b, func() string { _, failure := download(path+"-files", 1); return failure })
@@ -59,7 +59,7 @@ func BenchmarkTunnel(b *testing.B) {
 	})
 	b.Run("request", func(b *testing.B) {
 		compareWithDirect(b, "p50 ms", func(path string) float64 {
-			run := client.Start(b, traffic.Config{Host: testbed.Host(path), Rate: faultRate})
+			run := client.Start(b, loadgen.Config{Host: testbed.Host(path), Rate: faultRate})
 			testbed.AwaitSteady(b, run, 2*faultRate)
 			return run.Stop(b).Requests.Method(http.MethodGet).Percentile(50).Seconds() * 1000
 		})
@@ -70,7 +70,7 @@ func BenchmarkTunnel(b *testing.B) {
 	for _, fault := range nat.Faults() {
 		b.Run(fault.Name, func(b *testing.B) {
 			f, busy := figures{}, load()
-			all := nat.Play(b, fault, client, traffic.Config{Host: testbed.Host("tunnel"), Rate: faultRate})
+			all := nat.Play(b, fault, client, loadgen.Config{Host: testbed.Host("tunnel"), Rate: faultRate})
 			f.add("failed GETs", float64(len(all.Failed().Method(http.MethodGet))))
 			f.add("failed POSTs", float64(len(all.Failed().Method(http.MethodPost))))
 			f.ms("p90 ms", all.Percentile(90))

@@ -18,7 +18,7 @@ import (
 
 	"github.com/coreos/go-oidc/v3/oidc/oidctest"
 
-	"isthmus.dev/isthmus/test/meshtest/crowd"
+	"isthmus.dev/isthmus/test/kit/meshtest/crowd"
 )
 
 var (

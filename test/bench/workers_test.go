@@ -26,8 +26,8 @@ import (
 
 	"isthmus.dev/isthmus/controlplane/translate"
 	"isthmus.dev/isthmus/mesh"
-	"isthmus.dev/isthmus/proxy/bootstrap"
-	"isthmus.dev/isthmus/test/meshtest"
+	"isthmus.dev/isthmus/proxy/envoy/bootstrap"
+	"isthmus.dev/isthmus/test/kit/meshtest"
 	"isthmus.dev/isthmus/xds"
 )
 

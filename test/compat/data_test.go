@@ -16,7 +16,7 @@ import (
 	"testing"
 	"time"
 
-	"isthmus.dev/isthmus/controlplane/app"
+	"isthmus.dev/isthmus/controlplane"
 	"isthmus.dev/isthmus/demo/sandbox/sandboxtest"
 )
 
@@ -69,7 +69,7 @@ func read(t *testing.T, path string) []byte {
 }
 
 // start runs a control plane on dir with a clock that starts at recorded, and returns its admin socket.
-func start(t *testing.T, dir string, recorded time.Time, config app.Config) string {
+func start(t *testing.T, dir string, recorded time.Time, config controlplane.Config) string {
 	run, err := os.MkdirTemp("", "isthmus") // socket paths must be short
 	if err != nil {
 		t.Fatal(err)
@@ -78,7 +78,7 @@ func start(t *testing.T, dir string, recorded time.Time, config app.Config) stri
 	ended, offset := make(chan error, 1), time.Until(recorded)
 	config.Dir, config.Run, config.Log = dir, run, slog.New(slog.NewTextHandler(t.Output(), nil))
 	config.Now = func() time.Time { return time.Now().Add(offset) }
-	go func() { ended <- app.Run(ctx, config) }()
+	go func() { ended <- controlplane.Run(ctx, config) }()
 	t.Cleanup(func() {
 		cancel()
 		if err := <-ended; err != nil {
@@ -142,7 +142,7 @@ func unpack(t *testing.T, name string) (string, time.Time) {
 }
 
 // opensWhole starts a control plane on dir/data, and compares its responses with those in dir/output.
-func opensWhole(t *testing.T, dir string, recorded time.Time, config app.Config) (socket string) {
+func opensWhole(t *testing.T, dir string, recorded time.Time, config controlplane.Config) (socket string) {
 	files, _ := filepath.Glob(filepath.Join(dir, "output", "*"))
 	if len(files) == 0 {
 		t.Fatalf("%s has no recorded output", dir)
@@ -164,7 +164,7 @@ func TestDataOfEveryReleaseOpensWhole(t *testing.T) {
 		for _, cluster := range clusters {
 			// The second start reads what the first one has migrated.
 			for _, which := range []string{"first start", "second start"} {
-				t.Run(release+"/"+cluster+"/"+which, func(t *testing.T) { opensWhole(t, filepath.Join(dir, cluster), recorded, app.Config{}) })
+				t.Run(release+"/"+cluster+"/"+which, func(t *testing.T) { opensWhole(t, filepath.Join(dir, cluster), recorded, controlplane.Config{}) })
 			}
 		}
 	}
@@ -174,7 +174,7 @@ func TestFederationUpgradedThroughEveryReleaseOpensWhole(t *testing.T) {
 	dir, recorded := unpack(t, "upgraded")
 	for _, cluster := range []string{"east", "west"} {
 		for _, which := range []string{"first start", "second start"} {
-			t.Run(cluster+"/"+which, func(t *testing.T) { opensWhole(t, filepath.Join(dir, cluster), recorded, app.Config{}) })
+			t.Run(cluster+"/"+which, func(t *testing.T) { opensWhole(t, filepath.Join(dir, cluster), recorded, controlplane.Config{}) })
 		}
 	}
 }
@@ -183,7 +183,7 @@ func TestCorporateCertificateWithoutConstraintsOpensAndIsReported(t *testing.T) 
 	dir, recorded := unpack(t, "corporate")
 	for _, cluster := range []string{"east", "west"} {
 		t.Run(cluster, func(t *testing.T) {
-			socket := opensWhole(t, filepath.Join(dir, cluster), recorded, app.Config{})
+			socket := opensWhole(t, filepath.Join(dir, cluster), recorded, controlplane.Config{})
 			checkReports(t, socket, `warn +corporate-ca: .* for DNS names`)
 		})
 	}

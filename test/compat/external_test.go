@@ -12,11 +12,11 @@ import (
 	"github.com/vishvananda/netlink"
 	clientv3 "go.etcd.io/etcd/client/v3"
 
-	"isthmus.dev/isthmus/controlplane/app"
+	"isthmus.dev/isthmus/controlplane"
 	"isthmus.dev/isthmus/discovery/etcd"
-	"isthmus.dev/isthmus/discovery/etcd/etcdtest"
-	"isthmus.dev/isthmus/internal/dataformat"
-	"isthmus.dev/isthmus/internal/rootkey"
+	"isthmus.dev/isthmus/mesh/dataformat"
+	"isthmus.dev/isthmus/test/kit/etcdtest"
+	"isthmus.dev/isthmus/trust/rootkey"
 )
 
 // sinceFormat4 selects the releases whose fixtures have the clusters signer and replicas.
@@ -31,7 +31,7 @@ func TestKeyReferenceOfEveryReleaseStillSigns(t *testing.T) {
 				if format := must(dataformat.Parse(dir, read(t, filepath.Join(dir, "data", dataformat.Name))))(t); format < dataformat.KeyReferences {
 					t.Fatalf("the data has format %d, which has no key references", format)
 				}
-				socket := opensWhole(t, dir, recorded, app.Config{RootKey: rootkey.Options{Command: filepath.Join(dir, "signer.sh")}})
+				socket := opensWhole(t, dir, recorded, controlplane.Config{RootKey: rootkey.Options{Command: filepath.Join(dir, "signer.sh")}})
 				checkReports(t, socket, `root CA key command:\w+ can sign`)
 			})
 		}
@@ -49,7 +49,7 @@ func TestReplicaStateOfEveryReleaseOpensWhole(t *testing.T) {
 				if which == "empty directory" {
 					must(0, os.RemoveAll(filepath.Join(dir, "data")))(t)
 				}
-				opensWhole(t, dir, recorded, app.Config{
+				opensWhole(t, dir, recorded, controlplane.Config{
 					Etcd: serveKeys(t, filepath.Join(dir, "etcd.json")), Listen: "127.0.0.1:15012",
 					ReplicaListen: netip.MustParseAddrPort("127.0.0.1:15011"), FederationListen: netip.MustParseAddrPort("127.0.0.1:15013"),
 				})

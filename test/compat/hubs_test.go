@@ -6,12 +6,12 @@ import (
 	"regexp"
 	"testing"
 
-	"isthmus.dev/isthmus/controlplane/app"
-	"isthmus.dev/isthmus/internal/dataformat"
+	"isthmus.dev/isthmus/controlplane"
+	"isthmus.dev/isthmus/mesh/dataformat"
 )
 
 func TestMembersBehindHubsOfEveryReleaseOpenWhole(t *testing.T) {
-	var config app.Config
+	var config controlplane.Config
 	must(0, config.HubPorts.UnmarshalText([]byte("15500-15501")))(t)
 	for _, release := range releases(t, `([5-9]|\d\d+)`) {
 		fixture, recorded := unpack(t, release)

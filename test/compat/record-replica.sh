@@ -1,10 +1,10 @@
 #!/bin/sh
-# Writes controlplane/internal/replica/testdata/RELEASE.tar.gz: both directions of one stream between a release's leader and a
+# Writes controlplane/replica/testdata/RELEASE.tar.gz: both directions of one stream between a release's leader and a
 # follower, and the values that the release decodes from them. The keys in it protect nothing else.
 set -eu
 root=$(cd "$(dirname "$0")/../.." && pwd)
 release=$1
-package=controlplane/internal/replica
+package=controlplane/replica
 work=$(mktemp -d)
 trap 'rm -rf "$work"' EXIT
 mkdir "$work/checkout" "$work/streams"

@@ -11,8 +11,8 @@ import (
 
 	"github.com/vishvananda/netlink"
 
-	"isthmus.dev/isthmus/controlplane/app"
-	"isthmus.dev/isthmus/controlplane/succession"
+	"isthmus.dev/isthmus/controlplane"
+	"isthmus.dev/isthmus/controlplane/platform"
 	"isthmus.dev/isthmus/discovery/kube"
 	"isthmus.dev/isthmus/trust/store"
 )
@@ -55,8 +55,8 @@ func TestStateSecretsOfEveryReleaseOpenWhole(t *testing.T) {
 				dir := filepath.Join(fixture, cluster)
 				data, list := filepath.Join(dir, "data"), read(t, filepath.Join(dir, "secrets.json"))
 				state := serveSecrets(t, list).State(data)
-				must(succession.RestoreCopies(data, state))(t)
-				allocated, _, err := must(succession.OpenAllocated(data, state))(t).LoadAllocated(t.Context())
+				must(platform.RestoreCopies(data, state))(t)
+				allocated, _, err := must(platform.OpenAllocated(data, state))(t).LoadAllocated(t.Context())
 				if err != nil || len(allocated.VIPs) == 0 {
 					t.Errorf("the exported service has no stored VIP: %v", err)
 				}
@@ -75,7 +75,7 @@ func TestStateSecretsOfEveryReleaseOpenWhole(t *testing.T) {
 						must(store.OpenKept(folder, state))(t)
 					}
 				}
-				opensWhole(t, dir, recorded, app.Config{})
+				opensWhole(t, dir, recorded, controlplane.Config{})
 			})
 		}
 	}

@@ -5,7 +5,7 @@ import (
 	"path/filepath"
 	"testing"
 
-	"isthmus.dev/isthmus/internal/manual"
+	"isthmus.dev/isthmus/test/kit/manual"
 )
 
 // TestPagesWithCommandsNameTheirPlatform finds in the short tier what would stop the long tier from running the manual.

@@ -15,7 +15,7 @@ import (
 	"strings"
 	"testing"
 
-	"isthmus.dev/isthmus/internal/golden"
+	"isthmus.dev/isthmus/test/kit/golden"
 )
 
 // TestPortsReference checks docs/reference/ports.md against portTables, and that those list exactly the ports, labels and
@@ -39,7 +39,7 @@ func TestPortsReference(t *testing.T) {
 	writeSettings(page)
 	for name, file := range found {
 		if strings.HasPrefix(name, "isthmus.dev/") {
-			continue // TestTableHasEveryKeyInSource in internal/settings checks these
+			continue // TestTableHasEveryKeyInSource in mesh/settings checks these
 		}
 		if (portNumber.MatchString(name) || qualifiedKey.MatchString(name)) && !listed[name] && !notLabels.MatchString(name) {
 			t.Errorf("%s uses %s: add it to portTables, or to notLabels if it is neither a port, a label nor an annotation", file, name)
@@ -71,7 +71,7 @@ var kubernetesKeys = map[string]string{
 func namesInSource(t *testing.T) map[string]string {
 	t.Helper()
 	found := map[string]string{}
-	for _, dir := range []string{"cmd", "config", "controlplane", "discovery", "federation", "mesh", "proxy", "rule", "trust", "xds", "internal/cli", "internal/guard", "internal/istiotrust", "deploy/chart/templates"} {
+	for _, dir := range []string{"cli", "cmd", "config", "controlplane", "discovery", "federation", "mesh", "proxy", "rule", "trust", "xds", "deploy/chart/templates"} {
 		err := filepath.WalkDir(filepath.Join("../..", dir), func(path string, d fs.DirEntry, err error) error {
 			switch {
 			case err != nil || d.IsDir():

@@ -1,6 +1,6 @@
 package docs
 
-const portsIntro = `<!-- Generated from test/docs/porttables_test.go and internal/settings: go test ./test/docs -update -->
+const portsIntro = `<!-- Generated from test/docs/porttables_test.go and mesh/settings: go test ./test/docs -update -->
 # Ports, labels and annotations
 
 Ports are TCP unless noted. Between clusters, only the east-west gateway's port 15443 must be reachable, and on a [hub](../tasks/behind-nat.md) also one port for each member that it carries.

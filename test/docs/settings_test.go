@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"strings"
 
-	"isthmus.dev/isthmus/internal/settings"
+	"isthmus.dev/isthmus/mesh/settings"
 )
 
 const settingsIntro = `

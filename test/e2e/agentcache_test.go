@@ -14,7 +14,7 @@ import (
 )
 
 // cachedResources returns the types, bodies and names of the resources that an agent has stored in its state directory.
-// proxy/internal/xdsproxy documents the two files.
+// proxy/xdsproxy documents the two files.
 func cachedResources(dir string) (text []byte, err error) {
 	all, err := readCache(dir)
 	for _, r := range all {

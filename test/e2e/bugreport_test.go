@@ -57,7 +57,7 @@ func TestBugReport(t *testing.T) {
 		}
 		return ""
 	})
-	if profile := d.isthmus(t, "east", "pprof", "goroutine", proxy, "--text"); !strings.Contains(profile, "proxy/agent") {
+	if profile := d.isthmus(t, "east", "pprof", "goroutine", proxy, "--text"); !strings.Contains(profile, "isthmus/proxy.") {
 		t.Errorf("the agent's profile lacks its goroutines:\n%s", tail(profile, 20))
 	}
 

@@ -34,7 +34,7 @@ import (
 	tracepb "go.opentelemetry.io/proto/otlp/trace/v1"
 	"google.golang.org/protobuf/proto"
 
-	"isthmus.dev/isthmus/controlplane/otlp"
+	"isthmus.dev/isthmus/controlplane/telemetry/otlp"
 	"isthmus.dev/isthmus/demo/control"
 	"isthmus.dev/isthmus/mesh"
 	"isthmus.dev/isthmus/mesh/traffic"

@@ -16,8 +16,8 @@ import (
 	"testing"
 	"time"
 
-	"isthmus.dev/isthmus/internal/crosscert/openssltest"
-	"isthmus.dev/isthmus/test/internal/vaulttest"
+	"isthmus.dev/isthmus/test/kit/openssltest"
+	"isthmus.dev/isthmus/test/kit/vaulttest"
 )
 
 // corporateYAML spreads requests over west and north, and forbids retries. Only new connections verify certificates,

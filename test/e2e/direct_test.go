@@ -13,8 +13,8 @@ import (
 	"testing"
 	"time"
 
-	"isthmus.dev/isthmus/test/internal/testbed"
-	"isthmus.dev/isthmus/test/internal/traffic"
+	"isthmus.dev/isthmus/test/kit/loadgen"
+	"isthmus.dev/isthmus/test/kit/testbed"
 )
 
 func (d *demo) cli(t *testing.T) testbed.CLI {
@@ -37,8 +37,8 @@ func TestDirectSlotsUnderFaults(t *testing.T) {
 		trial := tcp.Freezes()[2].Begin(t, faultRate/2)
 		trial.Inject(t)
 		// Envoy alone would send every second connection there whenever an ejection ends, so no series of them would be complete.
-		trial.Await(t, "new connections to avoid the pod", func(rs traffic.Requests) bool {
-			first := slices.IndexFunc(rs, func(r traffic.Request) bool { return r.N == len(rs)-5*faultRate })
+		trial.Await(t, "new connections to avoid the pod", func(rs loadgen.Requests) bool {
+			first := slices.IndexFunc(rs, func(r loadgen.Request) bool { return r.N == len(rs)-5*faultRate })
 			return first >= 0 && rs[first].Due.After(trial.Injected) && len(rs.Numbered(0, len(rs))) == len(rs)
 		})
 		trial.Restore()
@@ -70,7 +70,7 @@ func httpFrom(t *testing.T, pod *testbed.Pod, service string) *http.Client {
 	})
 	dial := func(context.Context, string, string) (c net.Conn, err error) {
 		network.Do(t, func() error {
-			c, err = net.Dial("tcp4", net.JoinHostPort(host, fmt.Sprint(traffic.HTTPPort)))
+			c, err = net.Dial("tcp4", net.JoinHostPort(host, fmt.Sprint(loadgen.HTTPPort)))
 			return nil
 		})
 		return c, err
@@ -80,8 +80,8 @@ func httpFrom(t *testing.T, pod *testbed.Pod, service string) *http.Client {
 	return client
 }
 
-func getAfter(client *http.Client, delay time.Duration) traffic.Request {
-	return traffic.Send(client, "http://service", traffic.Request{Method: http.MethodGet, Due: time.Now(), Delay: delay})
+func getAfter(client *http.Client, delay time.Duration) loadgen.Request {
+	return loadgen.Send(client, "http://service", loadgen.Request{Method: http.MethodGet, Due: time.Now(), Delay: delay})
 }
 
 // TestOnlyDeadConnectionsAreGivenUp sends single requests, so that no other traffic shows whether a peer is alive.
@@ -154,7 +154,7 @@ func TestNewConnectionsNeedNoAgent(t *testing.T) {
 	}
 	defer m.AgentPauses()[0].Fault(t)()
 	for _, address := range slices.Repeat(addresses, 4) {
-		for port, want := range map[int]string{traffic.HTTPPort: "HTTP/1.1 200", traffic.TCPPort: "/"} { // the greeting is CLUSTER/POD
+		for port, want := range map[int]string{loadgen.HTTPPort: "HTTP/1.1 200", loadgen.TCPPort: "/"} { // the greeting is CLUSTER/POD
 			network.Do(t, func() error {
 				c, err := net.Dial("tcp4", net.JoinHostPort(address, fmt.Sprint(port)))
 				if err != nil {

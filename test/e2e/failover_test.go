@@ -6,8 +6,8 @@ import (
 	"net/http"
 	"testing"
 
-	"isthmus.dev/isthmus/test/internal/testbed"
-	"isthmus.dev/isthmus/test/internal/traffic"
+	"isthmus.dev/isthmus/test/kit/loadgen"
+	"isthmus.dev/isthmus/test/kit/testbed"
 )
 
 // TestFailoverUnderLoad is the short form of the fault tests. The nearest exporter's east-west gateway crashes, and then hangs,
@@ -22,8 +22,8 @@ func TestFailoverUnderLoad(t *testing.T) {
 func failsOver(t *testing.T, s testbed.Scenario) {
 	trial := s.Begin(t, faultRate/2)
 	trial.Inject(t)
-	trial.Await(t, "new requests to go to the other cluster", func(rs traffic.Requests) bool {
-		rs = rs.Since(trial.Injected).Where(func(r traffic.Request) bool { return r.Err == "" && trial.Avoided(r) })
+	trial.Await(t, "new requests to go to the other cluster", func(rs loadgen.Requests) bool {
+		rs = rs.Since(trial.Injected).Where(func(r loadgen.Request) bool { return r.Err == "" && trial.Avoided(r) })
 		return rs.LastStreak(faultRate/2) != nil
 	})
 	trial.Restore()

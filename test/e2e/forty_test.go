@@ -15,8 +15,8 @@ import (
 	"time"
 
 	"isthmus.dev/isthmus/demo/topology"
-	"isthmus.dev/isthmus/test/internal/testbed"
-	"isthmus.dev/isthmus/test/internal/traffic"
+	"isthmus.dev/isthmus/test/kit/loadgen"
+	"isthmus.dev/isthmus/test/kit/testbed"
 )
 
 // largeFederation is a demo with three clusters, and further members that have no proxies. Its tests need root.
@@ -71,14 +71,14 @@ func withoutFailedGETs(t *testing.T, services map[*testbed.Pod]string, change fu
 	const rate = 10
 	loads := map[*testbed.Pod]*testbed.Run{}
 	for client, service := range services {
-		loads[client] = client.Start(t, traffic.Config{Host: testbed.Host(service), Rate: rate})
-		loads[client].Await(t, "the first responses", func(rs traffic.Requests) bool { return len(rs)-len(rs.Failed()) >= 2*rate })
+		loads[client] = client.Start(t, loadgen.Config{Host: testbed.Host(service), Rate: rate})
+		loads[client].Await(t, "the first responses", func(rs loadgen.Requests) bool { return len(rs)-len(rs.Failed()) >= 2*rate })
 	}
 	began := time.Now()
 	change()
 	ended := time.Now()
 	for client, load := range loads {
-		load.Await(t, "requests after the change", func(rs traffic.Requests) bool { return len(rs.Since(ended)) >= 5*rate })
+		load.Await(t, "requests after the change", func(rs loadgen.Requests) bool { return len(rs.Since(ended)) >= 5*rate })
 		gets := load.Stop(t).Requests.Since(began).Method(http.MethodGet)
 		if t.Logf("figure: GETs from %s: %v", client.Cluster, gets); len(gets.Failed()) > 0 {
 			t.Errorf("%d GETs from %s failed, the first: %+v", len(gets.Failed()), client.Cluster, gets.Failed()[0])

@@ -9,7 +9,7 @@ import (
 	"strings"
 	"testing"
 
-	"isthmus.dev/isthmus/internal/manual"
+	"isthmus.dev/isthmus/test/kit/manual"
 )
 
 // TestGuides runs every page of the manual that runs on the demo, in an empty directory and with isthmus on PATH.

@@ -11,8 +11,8 @@ import (
 	"testing"
 	"time"
 
-	"isthmus.dev/isthmus/test/internal/testbed"
-	"isthmus.dev/isthmus/test/internal/traffic"
+	"isthmus.dev/isthmus/test/kit/loadgen"
+	"isthmus.dev/isthmus/test/kit/testbed"
 )
 
 const (
@@ -39,15 +39,15 @@ func TestSessionsSurviveIdleLimit(t *testing.T) {
 	west.LimitIdle(t, idleLimit)
 
 	// A busy session can share a connection with an idle one and keep it alive, so each group has its own pods.
-	groups := map[string][]traffic.Session{
-		"busy": traffic.Busy(),
-		"idle": {{Protocol: traffic.TCP, Idle: true}, {Protocol: traffic.GRPC, Idle: true}, {Protocol: traffic.WebSocket, Idle: true}},
+	groups := map[string][]loadgen.Session{
+		"busy": loadgen.Busy(),
+		"idle": {{Protocol: loadgen.TCP, Idle: true}, {Protocol: loadgen.GRPC, Idle: true}, {Protocol: loadgen.WebSocket, Idle: true}},
 	}
 	var runs []*testbed.Run
 	for name, sessions := range groups {
 		bed.Server(t, "west", name, name+"-server")
 		client := bed.Client(t, "east", name+"-client")
-		runs = append(runs, client.Start(t, traffic.Config{Host: testbed.Host(name), Sessions: sessions}))
+		runs = append(runs, client.Start(t, loadgen.Config{Host: testbed.Host(name), Sessions: sessions}))
 	}
 	start := time.Now()
 	checkIdleLimit(t, east, west)

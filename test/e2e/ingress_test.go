@@ -27,7 +27,7 @@ import (
 	"github.com/quic-go/quic-go"
 	"github.com/quic-go/quic-go/http3"
 
-	"isthmus.dev/isthmus/internal/issuer"
+	"isthmus.dev/isthmus/test/kit/fakes"
 )
 
 // ingressRules are what TestIngress has beside the two files that people start with.
@@ -99,8 +99,8 @@ func TestIngress(t *testing.T) {
 	}
 	first := o.secret("myapp-tls", "myapp.example.com", nil)
 	o.secret("partners", "partners.example.com", first)
-	bank := issuer.New(t, "a")
-	d.apply(t, "east", strings.Replace(ingressRules, "KEYS", issuer.Keys(bank), 1))
+	bank := fakes.NewIssuer(t, "a")
+	d.apply(t, "east", strings.Replace(ingressRules, "KEYS", fakes.IssuerKeys(bank), 1))
 
 	t.Run("the files that people start with", func(t *testing.T) {
 		eventually(t, time.Minute, func() string { return o.want("https://myapp.example.com/", nil, `"service":"myapp"`) })
@@ -135,7 +135,7 @@ func TestIngress(t *testing.T) {
 	})
 	t.Run("a token chooses the route, and says nothing where somebody else has signed it", func(t *testing.T) {
 		const claims = `{"iss":"bank","org":{"name":"testers"}}`
-		token := func(by *issuer.Issuer) http.Header {
+		token := func(by *fakes.Issuer) http.Header {
 			return http.Header{"Authorization": {"Bearer " + by.Token(map[string]any{"iss": "bank", "org": map[string]any{"name": "testers"}})}}
 		}
 		eventually(t, time.Minute, func() string {
@@ -147,7 +147,7 @@ func TestIngress(t *testing.T) {
 		if got := o.get("http://www.example.com/", nil, nil); !strings.Contains(got, `"service":"ratings"`) {
 			t.Errorf("without a token: %s", got)
 		}
-		if got := o.get("http://www.example.com/", token(issuer.New(t, "a")), nil); !strings.HasPrefix(got, "401 ") {
+		if got := o.get("http://www.example.com/", token(fakes.NewIssuer(t, "a")), nil); !strings.HasPrefix(got, "401 ") {
 			t.Errorf("with somebody else's: %s, want 401", got)
 		}
 		if got := o.get("http://www.example.com/partners", nil, nil); !strings.HasPrefix(got, "403 ") {

@@ -23,7 +23,7 @@ import (
 	"github.com/spiffe/go-spiffe/v2/spiffetls/tlsconfig"
 
 	"isthmus.dev/isthmus/demo/control"
-	"isthmus.dev/isthmus/internal/partner"
+	"isthmus.dev/isthmus/test/kit/fakes"
 )
 
 // partnerAsk is what the program of another trust domain is to do; it answers with one string. What it is made of is go-spiffe
@@ -39,7 +39,7 @@ type partnerAsk struct {
 }
 
 func playPartner(args []string) error {
-	d, err := partner.New(args[0])
+	d, err := fakes.NewPartner(args[0])
 	if err != nil {
 		return err
 	}
@@ -90,7 +90,7 @@ func playPartner(args []string) error {
 }
 
 // publish serves the bundle with https_spiffe.
-func publish(d *partner.Domain, at string) error {
+func publish(d *fakes.Partner, at string) error {
 	handler, err := federation.NewHandler(d.ID, d)
 	if err != nil {
 		return err
@@ -107,7 +107,7 @@ func publish(d *partner.Domain, at string) error {
 }
 
 // callAs makes one request through a gateway, and says who the service took the caller for.
-func callAs(d *partner.Domain, ask partnerAsk) (string, net.Conn, error) {
+func callAs(d *fakes.Partner, ask partnerAsk) (string, net.Conn, error) {
 	cert, err := d.Certificate(ask.As, ask.DNS...)
 	if err != nil {
 		return "", nil, err
@@ -370,7 +370,7 @@ func (p *partnership) rotates(t *testing.T) {
 	}
 }
 
-// badLinks are refused with a reason, and leave nothing behind. What else an endpoint may answer is in federation/link.
+// badLinks are refused with a reason, and leave nothing behind. What else an endpoint may answer is in federation/trustlink.
 func (p *partnership) badLinks(t *testing.T) {
 	for _, test := range []struct{ why, cluster, name, domain, want string }{
 		{"on a member", "west", "second", "second.test", "not_the_authority"},

@@ -45,7 +45,7 @@ func playTalk(args []string) error {
 	}
 }
 
-// drainTime is how long Envoy keeps the connections of a chain that changed (proxy/bootstrap.Args).
+// drainTime is how long Envoy keeps the connections of a chain that changed (proxy/envoy/bootstrap.Args).
 const drainTime = 30 * time.Second
 
 // TestLongTCP: a member that joins and leaves again cuts no TCP connection of others; a narrower list of consumers cuts

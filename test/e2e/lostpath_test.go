@@ -15,8 +15,8 @@ import (
 
 	"github.com/miekg/dns"
 
-	"isthmus.dev/isthmus/test/internal/testbed"
-	"isthmus.dev/isthmus/test/internal/traffic"
+	"isthmus.dev/isthmus/test/kit/loadgen"
+	"isthmus.dev/isthmus/test/kit/testbed"
 )
 
 // TestLostPathEndsBusySessions needs root or `unshare -Ur`. ISTHMUS_PAUSE sets how long its reader pauses.
@@ -104,7 +104,7 @@ type sessionServer struct {
 
 func serveSessions(t *testing.T, n testbed.Network, host string) *sessionServer {
 	s := &sessionServer{network: n, host: host, accepted: make(chan net.Conn, 16)}
-	for _, port := range []int{traffic.HTTPPort, traffic.GRPCPort, traffic.TCPPort} {
+	for _, port := range []int{loadgen.HTTPPort, loadgen.GRPCPort, loadgen.TCPPort} {
 		var l net.Listener
 		n.Do(t, func() (err error) {
 			l, err = net.Listen("tcp4", fmt.Sprint(":", port))
@@ -134,7 +134,7 @@ func (s *sessionServer) dial() (net.Conn, error) {
 		}
 		ip = reply.Answer[0].(*dns.A).A
 	}
-	return net.Dial("tcp4", net.JoinHostPort(ip.String(), fmt.Sprint(traffic.TCPPort)))
+	return net.Dial("tcp4", net.JoinHostPort(ip.String(), fmt.Sprint(loadgen.TCPPort)))
 }
 
 func (s *sessionServer) connect(t *testing.T, from testbed.Network) (client, server net.Conn) {

@@ -9,8 +9,8 @@ import (
 	"testing"
 	"time"
 
-	"isthmus.dev/isthmus/test/internal/testbed"
-	"isthmus.dev/isthmus/test/internal/traffic"
+	"isthmus.dev/isthmus/test/kit/loadgen"
+	"isthmus.dev/isthmus/test/kit/testbed"
 )
 
 const natRate = 50
@@ -30,9 +30,9 @@ func startNAT(t *testing.T, older string) (*demo, *testbed.NAT, *testbed.Pod) {
 }
 
 // unharmed fails the test if a request or a session fails while change runs.
-func unharmed(t *testing.T, client *testbed.Pod, sessions []traffic.Session, change func()) traffic.Requests {
+func unharmed(t *testing.T, client *testbed.Pod, sessions []loadgen.Session, change func()) loadgen.Requests {
 	t.Helper()
-	load := traffic.Config{Host: testbed.Host("till"), Rate: natRate}
+	load := loadgen.Config{Host: testbed.Host("till"), Rate: natRate}
 	warm := client.Start(t, load)
 	testbed.AwaitSteady(t, warm, natRate)
 	warm.Stop(t)
@@ -50,12 +50,12 @@ func unharmed(t *testing.T, client *testbed.Pod, sessions []traffic.Session, cha
 // TestTunnelSurvivesFaults has two gateways at each end, and an importer of the previous release.
 func TestTunnelSurvivesFaults(t *testing.T) {
 	d, nat, client := startNAT(t, buildRelease(t, previousRelease(t)))
-	load := traffic.Config{Host: testbed.Host("till"), Rate: natRate}
+	load := loadgen.Config{Host: testbed.Host("till"), Rate: natRate}
 	for _, fault := range nat.Faults() {
 		t.Run(fault.Name, func(t *testing.T) { t.Log(nat.Play(t, fault, client, load)) })
 	}
 	t.Run("rotation", func(t *testing.T) {
-		unharmed(t, client, traffic.Busy(), func() { d.isthmus(t, "east", "trust", "rotate", "--soak", "1s", "--timeout", "3m") })
+		unharmed(t, client, loadgen.Busy(), func() { d.isthmus(t, "east", "trust", "rotate", "--soak", "1s", "--timeout", "3m") })
 	})
 	t.Run("without control planes", func(t *testing.T) {
 		nat.Balance(t, "west") // clients arrive at the other replica
@@ -84,8 +84,8 @@ func TestClusterBehindNAT(t *testing.T) {
 	d, nat, client := startNAT(t, "")
 	servedBy := func(server string) {
 		t.Helper()
-		run := client.Start(t, traffic.Config{Host: testbed.Host("till"), Rate: natRate})
-		run.Await(t, "requests to reach "+server, func(rs traffic.Requests) bool { return len(rs.ServedBy(server).LastStreak(natRate)) > 0 })
+		run := client.Start(t, loadgen.Config{Host: testbed.Host("till"), Rate: natRate})
+		run.Await(t, "requests to reach "+server, func(rs loadgen.Requests) bool { return len(rs.ServedBy(server).LastStreak(natRate)) > 0 })
 		run.Stop(t)
 	}
 	servedBy("west/till-1")
@@ -130,7 +130,7 @@ func bothBehindNAT(t *testing.T, d *demo, nat *testbed.NAT, client *testbed.Pod)
 	nat.Await(t, "north", ":15501 via east", "cluster", "set-gateway", "--via", "east")
 	nat.Server(t, "north", "stock", "stock-1")
 	for service, from := range map[string]*testbed.Pod{"till": client, "stock": nat.Client(t, "west", "client")} {
-		run := from.Start(t, traffic.Config{Host: testbed.Host(service), Rate: natRate})
+		run := from.Start(t, loadgen.Config{Host: testbed.Host(service), Rate: natRate})
 		testbed.AwaitSteady(t, run, natRate)
 		run.Stop(t)
 	}
@@ -161,8 +161,8 @@ spec:
 func splitsByWeight(t *testing.T, d *demo, client *testbed.Pod) {
 	t.Helper()
 	d.apply(t, "north", tillSplit)
-	run := client.Start(t, traffic.Config{Host: testbed.Host("till"), Rate: natRate})
-	run.Await(t, "a split of 20 to 80", func(rs traffic.Requests) bool {
+	run := client.Start(t, loadgen.Config{Host: testbed.Host("till"), Rate: natRate})
+	run.Await(t, "a split of 20 to 80", func(rs loadgen.Requests) bool {
 		last := rs.LastStreak(200)
 		east, west := len(last.ServedBy("east/till-2")), len(last.ServedBy("west/till-1"))
 		return east+west == 200 && 25 <= east && east <= 55
@@ -175,7 +175,7 @@ func splitsByWeight(t *testing.T, d *demo, client *testbed.Pod) {
 func keepsCloses(t *testing.T, nat *testbed.NAT) {
 	t.Helper()
 	server := nat.Replica(t, "west", "files", "files-1")
-	if _, err := nat.StartResponder(t.Context(), "west", server.Name, func(traffic.Receipt) {}); err != nil {
+	if _, err := nat.StartResponder(t.Context(), "west", server.Name, func(loadgen.Receipt) {}); err != nil {
 		t.Fatal(err)
 	}
 	caller, err := nat.StartCaller(t.Context(), "north", nat.Client(t, "north", "caller").Name)
@@ -183,15 +183,15 @@ func keepsCloses(t *testing.T, nat *testbed.NAT) {
 		t.Fatal(err)
 	}
 	host, id := testbed.Host("files"), 0
-	call := func(kind traffic.Kind, port, size int) string {
+	call := func(kind loadgen.Kind, port, size int) string {
 		id++
-		order := traffic.Order{ID: id, Kind: kind, Up: size, Down: size, Abrupt: true}
+		order := loadgen.Order{ID: id, Kind: kind, Up: size, Down: size, Abrupt: true}
 		address := fmt.Sprint(host, ":", port)
-		return caller.Do(t.Context(), traffic.Call{Order: order, Address: address, Host: host, Path: "/", Slow: true, Patience: time.Minute}).Err
+		return caller.Do(t.Context(), loadgen.Call{Order: order, Address: address, Host: host, Path: "/", Slow: true, Patience: time.Minute}).Err
 	}
-	ports := map[traffic.Kind]int{
-		traffic.CallTCP: traffic.TCPPort, traffic.CallPost: traffic.HTTPPort, traffic.CallWebSocket: traffic.HTTPPort,
-		traffic.CallGRPC: traffic.GRPCPort,
+	ports := map[loadgen.Kind]int{
+		loadgen.CallTCP: loadgen.TCPPort, loadgen.CallPost: loadgen.HTTPPort, loadgen.CallWebSocket: loadgen.HTTPPort,
+		loadgen.CallGRPC: loadgen.GRPCPort,
 	}
 	for kind, port := range ports {
 		eventually(t, time.Minute, func() string { return call(kind, port, 1) })

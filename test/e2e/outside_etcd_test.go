@@ -8,7 +8,7 @@ import (
 	"testing"
 	"time"
 
-	"isthmus.dev/isthmus/discovery/etcd/etcdtest"
+	"isthmus.dev/isthmus/test/kit/etcdtest"
 )
 
 // TestOutsideEtcd keeps the registry in an etcd outside: what was applied is there for the

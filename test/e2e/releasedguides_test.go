@@ -12,7 +12,7 @@ import (
 	"strings"
 	"testing"
 
-	"isthmus.dev/isthmus/internal/manual"
+	"isthmus.dev/isthmus/test/kit/manual"
 )
 
 // release is a line of hack/compat/releases.

@@ -7,8 +7,8 @@ import (
 	"strings"
 	"testing"
 
-	"isthmus.dev/isthmus/api/workload"
-	"isthmus.dev/isthmus/internal/reserve"
+	"isthmus.dev/isthmus/api/workloadpb"
+	"isthmus.dev/isthmus/xds/hostload"
 )
 
 // awaitReserved waits until a host's resources in the reserve on a sidecar's disk match a regular expression, or no longer do.
@@ -22,11 +22,11 @@ func (d *demo) awaitReserved(t *testing.T, cluster, instance, host, text string,
 		all, err := readCache(filepath.Dir(files[0]))
 		got := false
 		for _, shard := range all {
-			var m workload.OnDemand
+			var m workloadpb.OnDemand
 			if shard.Resource.UnmarshalTo(&m) != nil {
 				continue
 			}
-			hosts, err := reserve.Find(m.Reserve, map[string]bool{host: true})
+			hosts, err := hostload.FindInReserve(m.Reserve, map[string]bool{host: true})
 			if err != nil {
 				t.Fatal(err)
 			}

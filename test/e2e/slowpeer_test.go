@@ -7,8 +7,8 @@ import (
 	"testing"
 	"time"
 
-	"isthmus.dev/isthmus/test/internal/testbed"
-	"isthmus.dev/isthmus/test/internal/traffic"
+	"isthmus.dev/isthmus/test/kit/loadgen"
+	"isthmus.dev/isthmus/test/kit/testbed"
 )
 
 // faultRate is the requests per second under a fault. BenchmarkFaults sends 200, which would overload a slow or busy machine.
@@ -54,7 +54,7 @@ func TestRollingRestartFailsNoRequest(t *testing.T) {
 	}
 }
 
-func underFault(t *testing.T, s testbed.Scenario, length time.Duration) traffic.Report {
+func underFault(t *testing.T, s testbed.Scenario, length time.Duration) loadgen.Report {
 	t.Helper()
 	trial := s.Begin(t, faultRate/2)
 	trial.Inject(t)
@@ -79,7 +79,7 @@ func staysAway(t *testing.T, s testbed.Scenario) {
 	trial.Inject(t)
 	frozen := time.Now()
 	var suspected int // the number of the first request that must avoid the peer
-	trial.Await(t, "new requests to avoid the peer", func(rs traffic.Requests) bool {
+	trial.Await(t, "new requests to avoid the peer", func(rs loadgen.Requests) bool {
 		streak := rs.Since(frozen).Where(trial.Avoided).LastStreak(faultRate)
 		if streak != nil {
 			suspected = streak[len(streak)-1].N + 1
@@ -87,11 +87,11 @@ func staysAway(t *testing.T, s testbed.Scenario) {
 		return streak != nil
 	})
 	var end int
-	trial.Await(t, "the requests that wait for the peer to end", func(rs traffic.Requests) bool {
+	trial.Await(t, "the requests that wait for the peer to end", func(rs loadgen.Requests) bool {
 		end = len(rs) + 3*faultRate // longer than an ejection, after which Envoy would try the peer again
 		return len(rs.Numbered(0, suspected)) == suspected
 	})
-	trial.Await(t, "further requests", func(rs traffic.Requests) bool { return len(rs.Numbered(0, end)) == end })
+	trial.Await(t, "further requests", func(rs loadgen.Requests) bool { return len(rs.Numbered(0, end)) == end })
 	trial.Restore()
 
 	all := trial.Finish(t).Requests
@@ -99,11 +99,11 @@ func staysAway(t *testing.T, s testbed.Scenario) {
 		t.Errorf("want no failed GET, got %v", failed)
 	}
 	later := all.Numbered(suspected, end)
-	if sent := later.Where(func(r traffic.Request) bool { return !trial.Avoided(r) }); len(sent) > 0 {
+	if sent := later.Where(func(r loadgen.Request) bool { return !trial.Avoided(r) }); len(sent) > 0 {
 		t.Errorf("%d of %d requests were retried or failed after the peer was suspected: %v", len(sent), len(later), sent)
 	}
 	// Without a retry among the earlier requests, the check above could not have seen one either.
-	if len(all.Where(func(r traffic.Request) bool { return r.Attempts > 1 })) == 0 {
+	if len(all.Where(func(r loadgen.Request) bool { return r.Attempts > 1 })) == 0 {
 		t.Errorf("no request reports a second attempt: %v", all)
 	}
 }

@@ -19,7 +19,7 @@ import (
 	"google.golang.org/grpc/health"
 	healthpb "google.golang.org/grpc/health/grpc_health_v1"
 
-	"isthmus.dev/isthmus/test/internal/testbed"
+	"isthmus.dev/isthmus/test/kit/testbed"
 )
 
 // roleEnv makes this test binary play another program: what a stranger would bring.

@@ -6,9 +6,9 @@ import (
 	"testing"
 	"time"
 
-	"isthmus.dev/isthmus/internal/xdsname"
-	"isthmus.dev/isthmus/test/internal/testbed"
-	"isthmus.dev/isthmus/test/internal/traffic"
+	"isthmus.dev/isthmus/test/kit/loadgen"
+	"isthmus.dev/isthmus/test/kit/testbed"
+	"isthmus.dev/isthmus/xds/xdsname"
 )
 
 // TestDirectSlotsFailOver is the short form of TestDirectSlotsUnderFaults: the nearest gateway hangs, and each request opens
@@ -23,8 +23,8 @@ func TestDirectSlotsFailOver(t *testing.T) {
 	}
 	trial.Inject(t)
 	frozen := time.Now() // a connection that was open before may break with the gateway
-	trial.Await(t, "new connections to go to the other cluster", func(rs traffic.Requests) bool {
-		rs = rs.Since(frozen).Where(func(r traffic.Request) bool { return r.Err == "" && trial.Avoided(r) })
+	trial.Await(t, "new connections to go to the other cluster", func(rs loadgen.Requests) bool {
+		rs = rs.Since(frozen).Where(func(r loadgen.Request) bool { return r.Err == "" && trial.Avoided(r) })
 		return rs.LastStreak(faultRate/2) != nil
 	})
 	trial.Restore()
@@ -68,7 +68,7 @@ func TestLostPathEndsSessionsWithShortKeepalive(t *testing.T) {
 	bed.Server(t, "west", "db", "db")
 	bed.Server(t, "west", "archive", "archive")
 	session := func(kind, service string) string {
-		return fmt.Sprint(kind, ":", testbed.Host(service), ":", traffic.TCPPort)
+		return fmt.Sprint(kind, ":", testbed.Host(service), ":", loadgen.TCPPort)
 	}
 	idle, busy, withoutRule := session("idle", "db"), session("busy", "db"), session("busy", "archive")
 	client := d.workload(t, "east", "", "--name", "client", "-n", "shop", "--drain", "1s", "--",

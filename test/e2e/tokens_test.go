@@ -8,7 +8,7 @@ import (
 	"testing"
 	"time"
 
-	"isthmus.dev/isthmus/internal/issuer"
+	"isthmus.dev/isthmus/test/kit/fakes"
 )
 
 // playDoorman answers copies of requests: who says the word may go on.
@@ -44,14 +44,14 @@ func (d *demo) answered(t *testing.T, why, path, status string, args ...string) 
 }
 
 func bringsToken(t *testing.T, d *demo) {
-	bank, thief, other := issuer.New(t, "a"), issuer.New(t, "a"), issuer.New(t, "b")
-	d.apply(t, "north", security("RequestAuthentication", "shop", "bank", fmt.Sprintf("{selector: {matchLabels: {app: reviews}}, jwtRules: [{issuer: bank, audiences: [web], jwks: '%s'}]}", issuer.Keys(bank)))+
+	bank, thief, other := fakes.NewIssuer(t, "a"), fakes.NewIssuer(t, "a"), fakes.NewIssuer(t, "b")
+	d.apply(t, "north", security("RequestAuthentication", "shop", "bank", fmt.Sprintf("{selector: {matchLabels: {app: reviews}}, jwtRules: [{issuer: bank, audiences: [web], jwks: '%s'}]}", fakes.IssuerKeys(bank)))+
 		security("AuthorizationPolicy", "shop", "claims", `{selector: {matchLabels: {app: reviews}}, action: DENY, rules: [
 			{to: [{operation: {paths: [/known]}}], from: [{source: {notRequestPrincipals: [bank/joe]}}]},
 			{to: [{operation: {paths: [/staff]}}], when: [{key: "request.auth.claims[groups]", notValues: [staff]}]}]}`))
 	d.removeAtEnd(t, "north", "RequestAuthentication", "bank")
 	d.removeAtEnd(t, "north", "AuthorizationPolicy", "claims")
-	with := func(i *issuer.Issuer, more map[string]any) []string {
+	with := func(i *fakes.Issuer, more map[string]any) []string {
 		claims := map[string]any{"iss": "bank", "sub": "joe", "aud": "web", "exp": time.Now().Add(time.Hour).Unix(), "groups": []string{"staff"}}
 		maps.Copy(claims, more)
 		return []string{"--header", "authorization=Bearer " + i.Token(claims)}

@@ -8,8 +8,8 @@ import (
 	"testing"
 	"time"
 
-	"isthmus.dev/isthmus/test/internal/testbed"
-	"isthmus.dev/isthmus/test/internal/traffic"
+	"isthmus.dev/isthmus/test/kit/loadgen"
+	"isthmus.dev/isthmus/test/kit/testbed"
 )
 
 // poolRule is a DestinationRule for an exported service.
@@ -27,12 +27,12 @@ func TestWebSocketBursts(t *testing.T) {
 	bed.Server(t, "west", "shared", "shared-1")
 	bed.Server(t, "west", "dedicated", "dedicated-1")
 	clients := []*testbed.Pod{bed.Client(t, "east", "one"), bed.Client(t, "east", "two"), bed.Client(t, "east", "three")}
-	burst := traffic.Burst{Protocol: traffic.WebSocket, Count: 370} // a sidecar accepts 384 connections
-	await := func(t *testing.T, client *testbed.Pod, service string, p traffic.Protocol) {
-		eventually(t, time.Minute, func() string { return client.Burst(t, service, traffic.Burst{Protocol: p, Count: 1})[0].Err })
+	burst := loadgen.Burst{Protocol: loadgen.WebSocket, Count: 370} // a sidecar accepts 384 connections
+	await := func(t *testing.T, client *testbed.Pod, service string, p loadgen.Protocol) {
+		eventually(t, time.Minute, func() string { return client.Burst(t, service, loadgen.Burst{Protocol: p, Count: 1})[0].Err })
 	}
 	for _, c := range clients {
-		await(t, c, "shared", traffic.HTTP)
+		await(t, c, "shared", loadgen.HTTP)
 	}
 
 	t.Run("the first WebSockets exceed a pending limit", func(t *testing.T) {
@@ -43,26 +43,26 @@ func TestWebSocketBursts(t *testing.T) {
 	t.Run("a server gets more streams than it has descriptors", func(t *testing.T) {
 		var runs []*testbed.Run
 		for _, c := range clients {
-			run := c.Start(t, traffic.Config{Host: testbed.Host("shared"), Burst: burst})
-			run.Await(t, "every handshake", func(rs traffic.Requests) bool { return len(rs) == burst.Count })
+			run := c.Start(t, loadgen.Config{Host: testbed.Host("shared"), Burst: burst})
+			run.Await(t, "every handshake", func(rs loadgen.Requests) bool { return len(rs) == burst.Count })
 			runs = append(runs, run)
 		}
-		var all traffic.Requests
+		var all loadgen.Requests
 		for _, run := range runs {
 			all = append(all, run.Stop(t).Requests...)
 		}
-		rejected := all.Where(func(r traffic.Request) bool { return r.Err == "bad status" })
+		rejected := all.Where(func(r loadgen.Request) bool { return r.Err == "bad status" })
 		if served := len(all.ServedBy("west/shared-1")); served != 384 || served+len(rejected) != len(all) {
 			t.Errorf("%v; want 384 served, and an error status for the rest", all)
 		}
-		await(t, clients[0], "shared", traffic.WebSocket)
+		await(t, clients[0], "shared", loadgen.WebSocket)
 	})
 	t.Run("dedicated connections are retried at a stalled gateway", func(t *testing.T) {
-		await(t, clients[0], "dedicated", traffic.WebSocket)
+		await(t, clients[0], "dedicated", loadgen.WebSocket)
 		d.fault(t, "freeze", "west/gateway")
 		clients[0].Burst(t, "dedicated", burst)
 		d.fault(t, "restore", "west/gateway")
-		await(t, clients[0], "dedicated", traffic.WebSocket)
+		await(t, clients[0], "dedicated", loadgen.WebSocket)
 	})
 
 	doc, err := bed.Control().Status(t.Context())

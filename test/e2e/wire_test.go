@@ -18,9 +18,9 @@ import (
 	"testing"
 	"time"
 
-	"isthmus.dev/isthmus/demo/capture"
 	"isthmus.dev/isthmus/demo/control"
 	"isthmus.dev/isthmus/demo/host"
+	"isthmus.dev/isthmus/demo/pcap"
 	"isthmus.dev/isthmus/mesh"
 )
 
@@ -90,9 +90,9 @@ func (d *demo) watch(t *testing.T, cluster, pod string, texts []string, last int
 	if err != nil {
 		t.Fatal(err)
 	}
-	open := capture.InPod
+	open := pcap.InPod
 	if pod == "" {
-		open = capture.OnLink
+		open = pcap.OnLink
 	}
 	source, err := open(f)
 	if err != nil {

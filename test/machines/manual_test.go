@@ -5,7 +5,7 @@ import (
 	"path/filepath"
 	"testing"
 
-	"isthmus.dev/isthmus/internal/manual"
+	"isthmus.dev/isthmus/test/kit/manual"
 )
 
 // TestManual runs the manual's page on a workstation that has only the package's file and SSH access to three machines.

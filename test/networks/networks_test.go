@@ -12,8 +12,8 @@ import (
 	"testing"
 	"time"
 
-	"isthmus.dev/isthmus/demo/netns"
 	"isthmus.dev/isthmus/demo/sandbox/sandboxtest"
+	"isthmus.dev/isthmus/internal/netns"
 )
 
 func TestMain(m *testing.M) { sandboxtest.Main(m) }

@@ -8,7 +8,7 @@ import (
 	"syscall"
 	"testing"
 
-	"isthmus.dev/isthmus/internal/manual"
+	"isthmus.dev/isthmus/test/kit/manual"
 )
 
 // TestDockerfile builds the images with Buildah, and compares them with those of a build on Debian. It needs root and mmdebstrap.

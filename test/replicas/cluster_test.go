@@ -9,7 +9,7 @@ import (
 	"strings"
 	"testing"
 
-	"isthmus.dev/isthmus/test/internal/replicaset"
+	"isthmus.dev/isthmus/test/kit/replicaset"
 )
 
 const (

@@ -10,10 +10,10 @@ import (
 
 	"google.golang.org/grpc"
 
-	adminpb "isthmus.dev/isthmus/api/admin"
+	"isthmus.dev/isthmus/api/adminpb"
 	"isthmus.dev/isthmus/api/rpc/adminrpc"
 	"isthmus.dev/isthmus/demo/control"
-	"isthmus.dev/isthmus/test/internal/replicaset"
+	"isthmus.dev/isthmus/test/kit/replicaset"
 )
 
 // faultRate is the requests per second under which faults happen.

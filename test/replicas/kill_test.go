@@ -15,11 +15,11 @@ import (
 	"github.com/anishathalye/porcupine"
 	"google.golang.org/grpc"
 
-	adminpb "isthmus.dev/isthmus/api/admin"
+	"isthmus.dev/isthmus/api/adminpb"
 	"isthmus.dev/isthmus/api/rpc/adminrpc"
 	"isthmus.dev/isthmus/demo/control"
 	"isthmus.dev/isthmus/internal/backoff"
-	"isthmus.dev/isthmus/test/internal/replicaset"
+	"isthmus.dev/isthmus/test/kit/replicaset"
 )
 
 var (

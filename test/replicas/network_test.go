@@ -15,11 +15,11 @@ import (
 	"github.com/vishvananda/netlink"
 	"golang.org/x/sys/unix"
 
-	"isthmus.dev/isthmus/demo/netns"
 	"isthmus.dev/isthmus/demo/sandbox/sandboxtest"
 	"isthmus.dev/isthmus/demo/topology"
-	"isthmus.dev/isthmus/discovery/etcd/etcdtest"
-	"isthmus.dev/isthmus/test/internal/replicaset"
+	"isthmus.dev/isthmus/internal/netns"
+	"isthmus.dev/isthmus/test/kit/etcdtest"
+	"isthmus.dev/isthmus/test/kit/replicaset"
 )
 
 func TestMain(m *testing.M) { sandboxtest.Main(m) }

@@ -14,8 +14,8 @@ import (
 	"time"
 
 	"isthmus.dev/isthmus/mesh"
-	"isthmus.dev/isthmus/test/internal/replicaset"
-	"isthmus.dev/isthmus/test/internal/traffic"
+	"isthmus.dev/isthmus/test/kit/loadgen"
+	"isthmus.dev/isthmus/test/kit/replicaset"
 )
 
 // proxy is an agent with its Envoy, on an enrolled machine.
@@ -66,9 +66,9 @@ func (c *cluster) startWorkload(name string, addresses ...string) *proxy {
 		addresses = c.addresses
 	}
 	m, served := newMachine(c.tb), make(chan error)
-	go func() { served <- m.Network.Do(func() error { return traffic.Serve(c.tb.Context(), "", name) }) }()
+	go func() { served <- m.Network.Do(func() error { return loadgen.Serve(c.tb.Context(), "", name) }) }()
 	c.tb.Cleanup(func() { check(c.tb, <-served) })
-	return c.startProxy(m, mesh.Sidecar, namespace, name, addresses, "--service", name, "--export", "--port", fmt.Sprintf("http:%d:http", traffic.HTTPPort))
+	return c.startProxy(m, mesh.Sidecar, namespace, name, addresses, "--service", name, "--export", "--port", fmt.Sprintf("http:%d:http", loadgen.HTTPPort))
 }
 
 func (p *proxy) awaitReady() {
@@ -124,7 +124,7 @@ func (p *proxy) client() *http.Client {
 }
 
 func (p *proxy) url() string {
-	return fmt.Sprintf("http://%s:%d", mesh.ServiceName{Namespace: namespace, Name: p.instance}.ClusterSetHost(), traffic.HTTPPort)
+	return fmt.Sprintf("http://%s:%d", mesh.ServiceName{Namespace: namespace, Name: p.instance}.ClusterSetHost(), loadgen.HTTPPort)
 }
 
 // awaitReaches waits until a request from p to another workload's service succeeds.
@@ -135,7 +135,7 @@ func (p *proxy) awaitReaches(to *proxy) {
 	client := p.client()
 	defer client.CloseIdleConnections()
 	p.cluster.eventually(func() error {
-		if r := traffic.Send(client, to.url(), traffic.Request{Method: http.MethodGet, Due: time.Now()}); r.Server != to.instance {
+		if r := loadgen.Send(client, to.url(), loadgen.Request{Method: http.MethodGet, Due: time.Now()}); r.Server != to.instance {
 			return fmt.Errorf("%s does not reach %s: %+v", p.Name, to.Name, r)
 		}
 		return nil
@@ -149,7 +149,7 @@ type load struct {
 	stop     func()
 
 	mu       sync.Mutex // guards finished
-	finished traffic.Requests
+	finished loadgen.Requests
 }
 
 // startLoad starts a load as soon as a request succeeds.
@@ -165,7 +165,7 @@ func (p *proxy) startLoad(to *proxy, rate int) *load {
 		client.CloseIdleConnections()
 	}
 	sender.Go(func() {
-		traffic.SendRequests(ctx, client, to.url(), rate, func(r traffic.Request) {
+		loadgen.SendRequests(ctx, client, to.url(), rate, func(r loadgen.Request) {
 			l.mu.Lock()
 			defer l.mu.Unlock()
 			l.finished = append(l.finished, r)
@@ -175,7 +175,7 @@ func (p *proxy) startLoad(to *proxy, rate int) *load {
 	return l
 }
 
-func (l *load) requests() traffic.Requests {
+func (l *load) requests() loadgen.Requests {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return slices.Clone(l.finished)
@@ -195,7 +195,7 @@ func (l *load) hold(seconds int, invariant func()) {
 }
 
 // finish stops loads and returns their requests. The test fails if any request did.
-func finish(tb testing.TB, loads ...*load) (all traffic.Requests) {
+func finish(tb testing.TB, loads ...*load) (all loadgen.Requests) {
 	tb.Helper()
 	for _, l := range loads {
 		l.stop()
@@ -209,11 +209,11 @@ func finish(tb testing.TB, loads ...*load) (all traffic.Requests) {
 }
 
 // period says when requests were due, for comparison with the logs.
-func period(requests traffic.Requests) string {
+func period(requests loadgen.Requests) string {
 	if len(requests) == 0 {
 		return ""
 	}
-	byDue := func(a, b traffic.Request) int { return a.Due.Compare(b.Due) }
+	byDue := func(a, b loadgen.Request) int { return a.Due.Compare(b.Due) }
 	return fmt.Sprintf(", due from %s to %s", slices.MinFunc(requests, byDue).Due.Format(time.StampMilli), slices.MaxFunc(requests, byDue).Due.Format(time.StampMilli))
 }
 

@@ -5,8 +5,8 @@ import (
 	"testing"
 	"time"
 
-	"isthmus.dev/isthmus/test/internal/replicaset"
-	"isthmus.dev/isthmus/test/internal/traffic"
+	"isthmus.dev/isthmus/test/kit/loadgen"
+	"isthmus.dev/isthmus/test/kit/replicaset"
 )
 
 // restartRate is the requests per second within east, and also between the clusters.
@@ -21,7 +21,7 @@ spec: {host: "*.shop.svc.clusterset.local", trafficPolicy: {connectionPool: {htt
 
 // restartResult is the requests from the start of the rotation to its end, and those of 5 s before.
 type restartResult struct {
-	before, within, across traffic.Requests
+	before, within, across loadgen.Requests
 	restarts, rotation     time.Duration
 }
 
@@ -60,7 +60,7 @@ func restartDuringRotation(tb testing.TB) (result restartResult) {
 func TestSurvivesRollingRestartDuringRotation(t *testing.T) {
 	r := restartDuringRotation(t)
 	t.Logf("the restarts took %v, the rotation %v", r.restarts, r.rotation)
-	for name, requests := range map[string]traffic.Requests{"before": r.before, "within east": r.within, "across clusters": r.across} {
+	for name, requests := range map[string]loadgen.Requests{"before": r.before, "within east": r.within, "across clusters": r.across} {
 		t.Logf("%s: %v; p90 %v, p99 %v", name, requests, requests.Percentile(90), requests.Percentile(99))
 	}
 }
@@ -69,7 +69,7 @@ func TestSurvivesRollingRestartDuringRotation(t *testing.T) {
 // Latency is counted from when a request was due.
 func BenchmarkRollingRestartDuringRotation(b *testing.B) {
 	r := restartDuringRotation(b)
-	for name, requests := range map[string]traffic.Requests{"before": r.before, "within": r.within, "across": r.across} {
+	for name, requests := range map[string]loadgen.Requests{"before": r.before, "within": r.within, "across": r.across} {
 		b.ReportMetric(float64(len(requests)), name+"-requests")
 		b.ReportMetric(float64(len(requests.Failed())), name+"-failed")
 		b.ReportMetric(requests.Percentile(90).Seconds()*1000, name+"-p90-ms")

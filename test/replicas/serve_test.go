@@ -18,10 +18,10 @@ import (
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/credentials/insecure"
 
-	adminpb "isthmus.dev/isthmus/api/admin"
+	"isthmus.dev/isthmus/api/adminpb"
 	"isthmus.dev/isthmus/api/rpc/adminrpc"
-	"isthmus.dev/isthmus/test/internal/replicaset"
-	"isthmus.dev/isthmus/test/meshtest"
+	"isthmus.dev/isthmus/test/kit/meshtest"
+	"isthmus.dev/isthmus/test/kit/replicaset"
 	"isthmus.dev/isthmus/xds"
 )
 

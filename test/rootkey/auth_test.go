@@ -15,8 +15,8 @@ import (
 
 	authv1 "k8s.io/api/authentication/v1"
 
-	"isthmus.dev/isthmus/internal/rootkey"
-	"isthmus.dev/isthmus/test/meshtest"
+	"isthmus.dev/isthmus/test/kit/meshtest"
+	"isthmus.dev/isthmus/trust/rootkey"
 )
 
 func TestTokenIsRenewedAndReread(t *testing.T) {

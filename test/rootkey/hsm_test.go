@@ -8,10 +8,10 @@ import (
 	"strings"
 	"testing"
 
-	adminpb "isthmus.dev/isthmus/api/admin"
-	"isthmus.dev/isthmus/internal/rootkey"
-	"isthmus.dev/isthmus/test/internal/vaulttest"
-	"isthmus.dev/isthmus/test/meshtest"
+	"isthmus.dev/isthmus/api/adminpb"
+	"isthmus.dev/isthmus/test/kit/meshtest"
+	"isthmus.dev/isthmus/test/kit/vaulttest"
+	"isthmus.dev/isthmus/trust/rootkey"
 )
 
 // hsm is a SoftHSM token behind the signer command that the project ships.

@@ -8,7 +8,7 @@ import (
 	"testing"
 	"time"
 
-	"isthmus.dev/isthmus/test/meshtest"
+	"isthmus.dev/isthmus/test/kit/meshtest"
 )
 
 // awaitVerified waits until OpenSSL accepts a workload's chain under the corporate root alone.

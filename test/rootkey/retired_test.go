@@ -6,9 +6,9 @@ import (
 	"testing"
 	"time"
 
-	"isthmus.dev/isthmus/controlplane/app"
-	"isthmus.dev/isthmus/internal/rpc/rootadmin"
-	"isthmus.dev/isthmus/test/meshtest"
+	"isthmus.dev/isthmus/api/rpc/adminrpc"
+	"isthmus.dev/isthmus/controlplane"
+	"isthmus.dev/isthmus/test/kit/meshtest"
 )
 
 func TestRetiredKeyAndCertificateAreNamed(t *testing.T) {
@@ -21,10 +21,10 @@ func TestRetiredKeyAndCertificateAreNamed(t *testing.T) {
 	found(t, east, options)
 	m.Cluster("west").Join(east.Token("west"))
 	awaitCheckOf(t, east, "corporate-ca", "ok")
-	request := &rootadmin.DescribeRetiredRootRequest{RootId: status(t, east).GetRoots()[0].GetRootId()}
+	request := &adminrpc.DescribeRetiredRootRequest{RootId: status(t, east).GetRoots()[0].GetRootId()}
 	rotate(t, east)
 
-	retired := must(rootadmin.NewRootCertificationClient(east.Admin()).DescribeRetiredRoot(t.Context(), request))(t)
+	retired := must(adminrpc.NewRootCertificationClient(east.Admin()).DescribeRetiredRoot(t.Context(), request))(t)
 	if retired.GetKeyLocation() != "vault:transit/root:2" || len(retired.GetCertificates()) != 1 {
 		t.Fatalf("got %v, want version 2 and one certificate", retired)
 	}
@@ -49,14 +49,14 @@ func TestUnsuitableIssuerIsAskedOnce(t *testing.T) {
 	v.Write("pki/config/issuers", map[string]any{"default": tight})
 	options.Vault.TokenFile, options.Vault.PKI = v.TokenFile(time.Hour, "transit", "pki"), "pki"
 	east := meshtest.Start(t, meshtest.Alone("east")).Cluster("east")
-	east.Reconfigure(func(c *app.Config) { c.RootCertificateLifetime = 90 * 24 * time.Hour })
+	east.Reconfigure(func(c *controlplane.Config) { c.RootCertificateLifetime = 90 * 24 * time.Hour })
 	found(t, east, options)
 	awaitCheckOf(t, east, "root-issuer", "warn", "isthmus trust root retry", "serial number")
 	east.Restart()
 	awaitCheckOf(t, east, "root-issuer", "warn", "isthmus trust root retry", "serial number")
 
 	v.Write("pki/config/issuers", map[string]any{"default": wide})
-	must(rootadmin.NewRootCertificationClient(east.Admin()).RetryRootRequest(t.Context(), &rootadmin.RetryRootRequestRequest{}))(t)
+	must(adminrpc.NewRootCertificationClient(east.Admin()).RetryRootRequest(t.Context(), &adminrpc.RetryRootRequestRequest{}))(t)
 	awaitCheckOf(t, east, "corporate-ca", "ok")
 	if got := v.List("pki/certs"); len(got) != 4 {
 		t.Errorf("Vault has the certificates %q, want two roots, an unusable certificate and a usable one", got)

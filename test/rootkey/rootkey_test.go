@@ -17,14 +17,14 @@ import (
 	"testing"
 	"time"
 
-	adminpb "isthmus.dev/isthmus/api/admin"
+	"isthmus.dev/isthmus/api/adminpb"
 	"isthmus.dev/isthmus/api/rpc/adminrpc"
-	"isthmus.dev/isthmus/controlplane/app"
-	"isthmus.dev/isthmus/internal/backup"
+	"isthmus.dev/isthmus/controlplane"
+	"isthmus.dev/isthmus/controlplane/platform/backup"
 	"isthmus.dev/isthmus/internal/hint"
-	"isthmus.dev/isthmus/internal/rootkey"
-	"isthmus.dev/isthmus/test/internal/vaulttest"
-	"isthmus.dev/isthmus/test/meshtest"
+	"isthmus.dev/isthmus/test/kit/meshtest"
+	"isthmus.dev/isthmus/test/kit/vaulttest"
+	"isthmus.dev/isthmus/trust/rootkey"
 	"isthmus.dev/isthmus/trust/store"
 )
 
@@ -58,7 +58,7 @@ func transit(t *testing.T) (*vaulttest.Server, rootkey.Options) {
 }
 
 func configure(c *meshtest.Cluster, o rootkey.Options) {
-	c.Reconfigure(func(config *app.Config) { config.RootKey = o })
+	c.Reconfigure(func(config *controlplane.Config) { config.RootKey = o })
 }
 
 func initialize(t *testing.T, c *meshtest.Cluster) (*adminpb.InitResponse, error) {

@@ -3,9 +3,9 @@ package rootkey_test
 import (
 	"testing"
 
-	"isthmus.dev/isthmus/internal/rootkey"
-	"isthmus.dev/isthmus/internal/rpc/transferadmin"
-	"isthmus.dev/isthmus/test/meshtest"
+	"isthmus.dev/isthmus/api/rpc/adminrpc"
+	"isthmus.dev/isthmus/test/kit/meshtest"
+	"isthmus.dev/isthmus/trust/rootkey"
 )
 
 func TestAuthorityIsTransferredOnlyWhereTheKeyIsReachable(t *testing.T) {
@@ -17,8 +17,8 @@ func TestAuthorityIsTransferredOnlyWhereTheKeyIsReachable(t *testing.T) {
 	west.Join(east.Token("west"))
 	backUpAuthority(t, east)
 	transfer := func() error {
-		request := &transferadmin.TransferAuthorityRequest{Cluster: "west"}
-		_, err := transferadmin.NewTransferClient(east.Admin()).TransferAuthority(t.Context(), request)
+		request := &adminrpc.TransferAuthorityRequest{Cluster: "west"}
+		_, err := adminrpc.NewTransferClient(east.Admin()).TransferAuthority(t.Context(), request)
 		return err
 	}
 	wantError(t, transfer(), "transfer_failed", "--vault-address")

@@ -8,11 +8,11 @@ import (
 	"testing"
 	"time"
 
-	adminpb "isthmus.dev/isthmus/api/admin"
-	"isthmus.dev/isthmus/internal/rootkey"
+	"isthmus.dev/isthmus/api/adminpb"
 	"isthmus.dev/isthmus/mesh"
-	"isthmus.dev/isthmus/test/internal/vaulttest"
-	"isthmus.dev/isthmus/test/meshtest"
+	"isthmus.dev/isthmus/test/kit/meshtest"
+	"isthmus.dev/isthmus/test/kit/vaulttest"
+	"isthmus.dev/isthmus/trust/rootkey"
 	"isthmus.dev/isthmus/trust/store"
 )
 

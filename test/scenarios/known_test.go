@@ -3,7 +3,7 @@ package scenarios
 import (
 	"slices"
 
-	"isthmus.dev/isthmus/test/scenarios/internal/oracle"
+	"isthmus.dev/isthmus/test/scenarios/oracle"
 )
 
 // known is a failure that is understood and not fixed yet. Describe it in a comment, keep its predicate narrow, and remove it

@@ -11,9 +11,9 @@ import (
 	"strings"
 	"testing"
 
-	"isthmus.dev/isthmus/test/scenarios/internal/oracle"
-	"isthmus.dev/isthmus/test/scenarios/internal/run"
-	"isthmus.dev/isthmus/test/scenarios/internal/scenario"
+	"isthmus.dev/isthmus/test/scenarios/oracle"
+	"isthmus.dev/isthmus/test/scenarios/run"
+	"isthmus.dev/isthmus/test/scenarios/scenario"
 )
 
 var mutantsFlag = flag.String("mutants", "*", "a pattern for the names in testdata/mutants")

@@ -17,10 +17,10 @@ import (
 	"testing"
 	"time"
 
-	"isthmus.dev/isthmus/test/internal/testbed"
-	"isthmus.dev/isthmus/test/scenarios/internal/oracle"
-	"isthmus.dev/isthmus/test/scenarios/internal/run"
-	"isthmus.dev/isthmus/test/scenarios/internal/scenario"
+	"isthmus.dev/isthmus/test/kit/testbed"
+	"isthmus.dev/isthmus/test/scenarios/oracle"
+	"isthmus.dev/isthmus/test/scenarios/run"
+	"isthmus.dev/isthmus/test/scenarios/scenario"
 )
 
 var (

@@ -15,11 +15,11 @@ import (
 
 	"sigs.k8s.io/yaml"
 
-	adminpb "isthmus.dev/isthmus/api/admin"
-	"isthmus.dev/isthmus/controlplane/app"
+	"isthmus.dev/isthmus/api/adminpb"
+	"isthmus.dev/isthmus/controlplane"
 	"isthmus.dev/isthmus/deploy/chart"
-	"isthmus.dev/isthmus/internal/testport"
-	"isthmus.dev/isthmus/test/meshtest"
+	"isthmus.dev/isthmus/test/kit/meshtest"
+	"isthmus.dev/isthmus/test/kit/testport"
 	"isthmus.dev/isthmus/trust/spire"
 )
 
@@ -65,7 +65,7 @@ func newPod(t *testing.T, c *meshtest.Cluster, cluster string) *pod {
 		t.Fatal(err)
 	}
 	p.start()
-	c.Reconfigure(func(config *app.Config) { config.SPIREDir = p.dir })
+	c.Reconfigure(func(config *controlplane.Config) { config.SPIREDir = p.dir })
 	return p
 }
 
@@ -147,8 +147,8 @@ func TestSPIREInEachPod(t *testing.T) {
 	east, west := m.Cluster("east"), m.Cluster("west")
 	p := newPod(t, west, "west")
 	// West's first intermediate CA is two days old.
-	east.Reconfigure(func(c *app.Config) { c.Now = func() time.Time { return time.Now().Add(-48 * time.Hour) } })
-	west.Reconfigure(func(c *app.Config) { c.Now = func() time.Time { return time.Now().Add(-48 * time.Hour) } })
+	east.Reconfigure(func(c *controlplane.Config) { c.Now = func() time.Time { return time.Now().Add(-48 * time.Hour) } })
+	west.Reconfigure(func(c *controlplane.Config) { c.Now = func() time.Time { return time.Now().Add(-48 * time.Hour) } })
 	east.Found()
 	request := &adminpb.JoinRequest{Token: east.Token("west"), Gateways: []string{west.Gateway()}, SpireSocket: "/run/other.sock"}
 	if _, err := west.Federation().Join(t.Context(), request); err == nil || !strings.Contains(err.Error(), "its own SPIRE server") {
@@ -156,11 +156,11 @@ func TestSPIREInEachPod(t *testing.T) {
 	}
 	west.Join(request.Token)
 	east.Stop()
-	west.Reconfigure(func(c *app.Config) { c.Now = nil })
+	west.Reconfigure(func(c *controlplane.Config) { c.Now = nil })
 	runSidecar(t, west)
 	first, old := signer(t, west), p.upstream()
 
-	east.Reconfigure(func(c *app.Config) { c.Now = nil })
+	east.Reconfigure(func(c *controlplane.Config) { c.Now = nil })
 	await(t, "SPIRE has the renewed intermediate CA", func() bool { return !bytes.Equal(p.upstream(), old) })
 	signer(t, west)
 

@@ -12,10 +12,10 @@ import (
 	"github.com/spiffe/go-spiffe/v2/svid/x509svid"
 	"github.com/spiffe/go-spiffe/v2/workloadapi"
 
-	adminpb "isthmus.dev/isthmus/api/admin"
+	"isthmus.dev/isthmus/api/adminpb"
 	"isthmus.dev/isthmus/mesh"
-	"isthmus.dev/isthmus/proxy/agent"
-	"isthmus.dev/isthmus/test/meshtest"
+	"isthmus.dev/isthmus/proxy"
+	"isthmus.dev/isthmus/test/kit/meshtest"
 	"isthmus.dev/isthmus/trust/spire/spiretest"
 )
 
@@ -190,7 +190,7 @@ func runSidecar(t *testing.T, c *meshtest.Cluster) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	a, err := agent.New(agent.Config{
+	a, err := proxy.New(proxy.Config{
 		Kind: mesh.Sidecar, Namespace: "shop", Instance: "reviews-1", RunDir: filepath.Dir(c.Status().GetWorkloadSocket()), WorkloadAPI: true, StateDir: filepath.Join(t.TempDir(), "state"),
 		Token: c.Register(meshtest.Instance{Namespace: "shop", Name: "reviews-1", Service: "reviews"}), Envoy: envoy, EnvoyLog: log, Log: slog.New(slog.NewTextHandler(log, nil)),
 	})

@@ -17,13 +17,13 @@ import (
 	"testing"
 	"time"
 
-	"isthmus.dev/isthmus/api/workload"
+	"isthmus.dev/isthmus/api/workloadpb"
 	"isthmus.dev/isthmus/federation/membership"
-	"isthmus.dev/isthmus/internal/crosscert"
-	"isthmus.dev/isthmus/internal/crosscert/openssltest"
 	"isthmus.dev/isthmus/mesh"
+	"isthmus.dev/isthmus/test/kit/openssltest"
 	"isthmus.dev/isthmus/trust/anchor"
 	"isthmus.dev/isthmus/trust/ca"
+	"isthmus.dev/isthmus/trust/crosscert"
 	"isthmus.dev/isthmus/trust/identity"
 	"isthmus.dev/isthmus/trust/rotation"
 	"isthmus.dev/isthmus/trust/store"
@@ -123,7 +123,7 @@ func (f federation) sidecar(request func(crypto.Signer) ([]byte, error)) []*x509
 	issuer := identity.New(identity.Config{CA: f.Issuer, Trust: f.Trust, Keep: func(context.Context, identity.Issued) error { return nil }})
 	record := identity.Record{ProxyID: mesh.ProxyID{Kind: mesh.Sidecar, Namespace: "lab", Instance: "vault"}, Account: "web"}
 	token := must(issuer.Mint(record))(f.t)
-	q := &workload.IssueRequest{TokenId: token.Id, TokenSecret: token.Secret, Csr: must(request(f.key))(f.t)}
+	q := &workloadpb.IssueRequest{TokenId: token.Id, TokenSecret: token.Secret, Csr: must(request(f.key))(f.t)}
 	return must(anchor.ParseChain(must(issuer.Issue(f.t.Context(), q))(f.t).Chain))(f.t)
 }
 

@@ -19,7 +19,7 @@ import (
 	"github.com/spiffe/go-spiffe/v2/bundle/x509bundle"
 	"github.com/spiffe/go-spiffe/v2/svid/x509svid"
 
-	"isthmus.dev/isthmus/internal/crosscert"
+	"isthmus.dev/isthmus/trust/crosscert"
 	"isthmus.dev/isthmus/trust/store"
 )
 

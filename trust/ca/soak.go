@@ -5,7 +5,7 @@ import (
 	"time"
 )
 
-// soakPeriod is a duration that only the linker sets, for the soak test. See internal/soakbuild, which trust may not import.
+// soakPeriod is a duration that only the linker sets, for the soak test. See internal/version, which trust may not import.
 var soakPeriod string
 
 // validity returns by how much a certificate is backdated, and its lifetime.

@@ -7,7 +7,7 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
-	pb "isthmus.dev/isthmus/api/workload"
+	"isthmus.dev/isthmus/api/workloadpb"
 	"isthmus.dev/isthmus/mesh"
 	"isthmus.dev/isthmus/trust/anchor"
 	"isthmus.dev/isthmus/trust/identity"
@@ -18,7 +18,7 @@ func TestApplication(t *testing.T) {
 	c := newCluster(t, "unix")
 	own, _ := c.first(reviews)
 	key, csr := newKey(t)
-	request := &pb.IssueRequest{Csr: csr, Purpose: pb.IssueRequest_APPLICATION}
+	request := &workloadpb.IssueRequest{Csr: csr, Purpose: workloadpb.IssueRequest_APPLICATION}
 	out, err := c.issue(request, own)
 	must(t, err)
 	p, err := c.verifier.VerifyDER(out.Chain, anchor.Client)
@@ -49,18 +49,18 @@ func TestApplication(t *testing.T) {
 		want codes.Code
 	}{
 		{"by a token, which is for a proxy", func() error {
-			_, err := c.issue(&pb.IssueRequest{Csr: csr, Purpose: request.Purpose, TokenId: token.Id, TokenSecret: token.Secret}, nil)
+			_, err := c.issue(&workloadpb.IssueRequest{Csr: csr, Purpose: request.Purpose, TokenId: token.Id, TokenSecret: token.Secret}, nil)
 			return err
 		}, codes.InvalidArgument},
 		{"by an expired certificate, which proves another key", func() error {
-			_, err := c.issue(&pb.IssueRequest{Csr: csr, Purpose: request.Purpose, Expired: own.Certificate}, nil)
+			_, err := c.issue(&workloadpb.IssueRequest{Csr: csr, Purpose: request.Purpose, Expired: own.Certificate}, nil)
 			return err
 		}, codes.InvalidArgument},
 		{"by nobody", func() error { _, err := c.issue(request, nil); return err }, codes.Unauthenticated},
 		{"by a gateway, which has no application", func() error { _, err := c.issue(request, gateway); return err }, codes.PermissionDenied},
 		{"by the application", func() error { _, err := c.issue(request, &application); return err }, codes.PermissionDenied},
 		{"for a purpose of the future", func() error {
-			_, err := c.issue(&pb.IssueRequest{Csr: csr, Purpose: 7}, own)
+			_, err := c.issue(&workloadpb.IssueRequest{Csr: csr, Purpose: 7}, own)
 			return err
 		}, codes.InvalidArgument},
 		{"after the end of the registration", func() error {
@@ -85,7 +85,7 @@ func TestApplicationCertificateDoesNotOutliveTheProxys(t *testing.T) {
 	must(t, err)
 	c.clock.Store(int64(11 * time.Hour))
 	_, csr := newKey(t)
-	_, err = c.issue(&pb.IssueRequest{Csr: csr, Purpose: pb.IssueRequest_APPLICATION}, own)
+	_, err = c.issue(&workloadpb.IssueRequest{Csr: csr, Purpose: workloadpb.IssueRequest_APPLICATION}, own)
 	must(t, err)
 	if got, want := c.kept[len(c.kept)-1].NotAfter, proxy.Certificate.NotAfter; !got.Equal(want) {
 		t.Errorf("it expires at %s, want %s", got, want)

@@ -15,7 +15,7 @@ import (
 	"google.golang.org/grpc/peer"
 	"google.golang.org/grpc/status"
 
-	pb "isthmus.dev/isthmus/api/workload"
+	"isthmus.dev/isthmus/api/workloadpb"
 	"isthmus.dev/isthmus/internal/hint"
 	"isthmus.dev/isthmus/mesh"
 	"isthmus.dev/isthmus/trust/anchor"
@@ -32,9 +32,9 @@ func csrOf(t *testing.T, cert *tls.Certificate) []byte {
 }
 
 // back asks with an expired certificate as an agent does.
-func (c *cluster) back(cert *tls.Certificate) (*pb.IssueResponse, error) {
+func (c *cluster) back(cert *tls.Certificate) (*workloadpb.IssueResponse, error) {
 	c.t.Helper()
-	return c.issue(&pb.IssueRequest{Csr: csrOf(c.t, cert), Expired: cert.Certificate}, nil)
+	return c.issue(&workloadpb.IssueRequest{Csr: csrOf(c.t, cert), Expired: cert.Certificate}, nil)
 }
 
 // life is that of a workload's certificate and a little: how long a control plane is away in these tests at least.
@@ -86,40 +86,46 @@ func TestExpired(t *testing.T) {
 func TestExpiredRefused(t *testing.T) {
 	tests := []struct {
 		why    string
-		change func(t *testing.T, c *cluster, cert *tls.Certificate, r *pb.IssueRequest)
+		change func(t *testing.T, c *cluster, cert *tls.Certificate, r *workloadpb.IssueRequest)
 		want   codes.Code
 		text   string
 	}{
-		{"nothing wrong", func(*testing.T, *cluster, *tls.Certificate, *pb.IssueRequest) {}, codes.OK, ""},
-		{"another key", func(t *testing.T, _ *cluster, _ *tls.Certificate, r *pb.IssueRequest) { _, r.Csr = newKey(t) },
+		{"nothing wrong", func(*testing.T, *cluster, *tls.Certificate, *workloadpb.IssueRequest) {}, codes.OK, ""},
+		{"another key", func(t *testing.T, _ *cluster, _ *tls.Certificate, r *workloadpb.IssueRequest) { _, r.Csr = newKey(t) },
 			codes.PermissionDenied, "not signed by the key"},
-		{"no possession of the key", func(_ *testing.T, _ *cluster, _ *tls.Certificate, r *pb.IssueRequest) { r.Csr[len(r.Csr)-1] ^= 1 },
+		{"no possession of the key", func(_ *testing.T, _ *cluster, _ *tls.Certificate, r *workloadpb.IssueRequest) {
+			r.Csr[len(r.Csr)-1] ^= 1
+		},
 			codes.InvalidArgument, "possession"},
-		{"deregistered", func(_ *testing.T, c *cluster, _ *tls.Certificate, _ *pb.IssueRequest) { c.registered.Store(false) },
+		{"deregistered", func(_ *testing.T, c *cluster, _ *tls.Certificate, _ *workloadpb.IssueRequest) {
+			c.registered.Store(false)
+		},
 			codes.PermissionDenied, "not registered"},
-		{"more than a week late", func(_ *testing.T, c *cluster, _ *tls.Certificate, _ *pb.IssueRequest) {
+		{"more than a week late", func(_ *testing.T, c *cluster, _ *tls.Certificate, _ *workloadpb.IssueRequest) {
 			c.clock.Store(int64(life + identity.MaxLate))
 		}, codes.Unauthenticated, "expired 168h"},
-		{"this cluster was evicted, or is blocked", func(_ *testing.T, c *cluster, _ *tls.Certificate, _ *pb.IssueRequest) { c.believe("east.fed.test") },
+		{"this cluster was evicted, or is blocked", func(_ *testing.T, c *cluster, _ *tls.Certificate, _ *workloadpb.IssueRequest) {
+			c.believe("east.fed.test")
+		},
 			codes.Unauthenticated, "not a member"},
-		{"this cluster is in no federation", func(_ *testing.T, c *cluster, _ *tls.Certificate, _ *pb.IssueRequest) { c.trust = nil },
+		{"this cluster is in no federation", func(_ *testing.T, c *cluster, _ *tls.Certificate, _ *workloadpb.IssueRequest) { c.trust = nil },
 			codes.FailedPrecondition, "not joined a federation"},
-		{"this cluster has joined anew since", func(t *testing.T, c *cluster, _ *tls.Certificate, _ *pb.IssueRequest) {
+		{"this cluster has joined anew since", func(t *testing.T, c *cluster, _ *tls.Certificate, _ *workloadpb.IssueRequest) {
 			key, _ := newKey(t)
 			cert, err := c.root.NewIntermediate(td, key.Public(), c.now())
 			must(t, err)
 			c.ca = &ca.Issuer{Certificate: cert, Chain: []*x509.Certificate{cert}, Signer: key}
 		}, codes.PermissionDenied, "this cluster no longer uses"},
-		{"another cluster's proxy", func(t *testing.T, c *cluster, _ *tls.Certificate, r *pb.IssueRequest) {
+		{"another cluster's proxy", func(t *testing.T, c *cluster, _ *tls.Certificate, r *workloadpb.IssueRequest) {
 			c.present(t, r, c.east, mesh.WorkloadID("east.fed.test", "shop", "reviews"), "sidecar")
 		}, codes.PermissionDenied, "another cluster"},
-		{"the control plane's own certificate", func(t *testing.T, c *cluster, _ *tls.Certificate, r *pb.IssueRequest) {
+		{"the control plane's own certificate", func(t *testing.T, c *cluster, _ *tls.Certificate, r *workloadpb.IssueRequest) {
 			c.present(t, r, c.ca, mesh.SPIFFEID{TrustDomain: td, Path: mesh.PathFederation}, "sidecar")
 		}, codes.PermissionDenied, "not a proxy certificate"},
-		{"a role it cannot have", func(t *testing.T, c *cluster, _ *tls.Certificate, r *pb.IssueRequest) {
+		{"a role it cannot have", func(t *testing.T, c *cluster, _ *tls.Certificate, r *workloadpb.IssueRequest) {
 			c.present(t, r, c.ca, mesh.WorkloadID(td, "shop", "reviews"), "gateway")
 		}, codes.PermissionDenied, "gateways must run in namespace"},
-		{"another federation's", func(t *testing.T, c *cluster, _ *tls.Certificate, r *pb.IssueRequest) {
+		{"another federation's", func(t *testing.T, c *cluster, _ *tls.Certificate, r *workloadpb.IssueRequest) {
 			key, err := ca.NewKey()
 			must(t, err)
 			root, err := ca.NewRoot("fed.test", key, time.Now())
@@ -128,18 +134,22 @@ func TestExpiredRefused(t *testing.T) {
 			must(t, err)
 			c.present(t, r, &ca.Issuer{Certificate: cert, Chain: []*x509.Certificate{cert}, Signer: key}, mesh.WorkloadID(td, "shop", "reviews"), "sidecar")
 		}, codes.Unauthenticated, "unknown authority"},
-		{"without its intermediate", func(_ *testing.T, _ *cluster, _ *tls.Certificate, r *pb.IssueRequest) { r.Expired = r.Expired[:1] },
+		{"without its intermediate", func(_ *testing.T, _ *cluster, _ *tls.Certificate, r *workloadpb.IssueRequest) {
+			r.Expired = r.Expired[:1]
+		},
 			codes.Unauthenticated, "unknown authority"},
-		{"not a certificate", func(_ *testing.T, _ *cluster, _ *tls.Certificate, r *pb.IssueRequest) { r.Expired[0] = []byte("x") },
+		{"not a certificate", func(_ *testing.T, _ *cluster, _ *tls.Certificate, r *workloadpb.IssueRequest) {
+			r.Expired[0] = []byte("x")
+		},
 			codes.InvalidArgument, "x509"},
-		{"a certificate of 1 MB", func(_ *testing.T, _ *cluster, _ *tls.Certificate, r *pb.IssueRequest) {
+		{"a certificate of 1 MB", func(_ *testing.T, _ *cluster, _ *tls.Certificate, r *workloadpb.IssueRequest) {
 			r.Expired[1] = make([]byte, 1<<20)
 		},
 			codes.InvalidArgument, "(limit"},
-		{"a chain of 1,000", func(_ *testing.T, _ *cluster, _ *tls.Certificate, r *pb.IssueRequest) {
+		{"a chain of 1,000", func(_ *testing.T, _ *cluster, _ *tls.Certificate, r *workloadpb.IssueRequest) {
 			r.Expired = slices.Repeat(r.Expired, 500)
 		}, codes.InvalidArgument, "(limit"},
-		{"it cannot be written down", func(_ *testing.T, c *cluster, _ *tls.Certificate, _ *pb.IssueRequest) { c.full.Store(true) },
+		{"it cannot be written down", func(_ *testing.T, c *cluster, _ *tls.Certificate, _ *workloadpb.IssueRequest) { c.full.Store(true) },
 			codes.Unavailable, "disk is full"},
 	}
 	for _, test := range tests {
@@ -147,7 +157,7 @@ func TestExpiredRefused(t *testing.T) {
 			c := newCluster(t, "unix")
 			cert, _ := c.first(reviews)
 			c.clock.Store(int64(life))
-			r := &pb.IssueRequest{Csr: csrOf(t, cert), Expired: slices.Clone(cert.Certificate)}
+			r := &workloadpb.IssueRequest{Csr: csrOf(t, cert), Expired: slices.Clone(cert.Certificate)}
 			test.change(t, c, cert, r)
 			// Called without a connection: an evicted cluster's would not come about. What reaches this call over one is in
 			// TestExpired and TestExpiredElsewhere.
@@ -166,7 +176,7 @@ func TestExpiredRefused(t *testing.T) {
 }
 
 // present makes a request with a certificate by another issuer, for another name or role, that has expired.
-func (c *cluster) present(t *testing.T, r *pb.IssueRequest, by *ca.Issuer, id mesh.SPIFFEID, unit string) {
+func (c *cluster) present(t *testing.T, r *workloadpb.IssueRequest, by *ca.Issuer, id mesh.SPIFFEID, unit string) {
 	t.Helper()
 	key, csr := newKey(t)
 	leaf, err := by.NewLeaf(ca.Leaf{ID: id, Key: key.Public(), CommonName: "reviews-1", Unit: unit, Usage: ca.UsageBoth, Life: time.Hour}, time.Now())
@@ -193,12 +203,15 @@ func TestExpiredElsewhere(t *testing.T) {
 			}
 			c.clock.Store(int64(life))
 			_, csr := newKey(t)
-			if _, err := c.issue(&pb.IssueRequest{Csr: csr}, cert); status.Code(err) != codes.Unavailable {
+			if _, err := c.issue(&workloadpb.IssueRequest{Csr: csr}, cert); status.Code(err) != codes.Unavailable {
 				t.Errorf("a handshake with an expired certificate: %v, want none", err)
 			}
 			for why, call := range map[string]func(context.Context) error{
-				"a call":                 func(ctx context.Context) error { _, err := c.issuer.Caller(ctx); return err },
-				"a renewal by that name": func(ctx context.Context) error { _, err := c.issuer.Issue(ctx, &pb.IssueRequest{Csr: csr}); return err },
+				"a call": func(ctx context.Context) error { _, err := c.issuer.Caller(ctx); return err },
+				"a renewal by that name": func(ctx context.Context) error {
+					_, err := c.issuer.Issue(ctx, &workloadpb.IssueRequest{Csr: csr})
+					return err
+				},
 			} {
 				if err := call(ctx); status.Code(err) != codes.Unauthenticated {
 					t.Errorf("%s on a connection of before: %v", why, err)

@@ -9,7 +9,7 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
-	pb "isthmus.dev/isthmus/api/workload"
+	"isthmus.dev/isthmus/api/workloadpb"
 	"isthmus.dev/isthmus/mesh"
 	"isthmus.dev/isthmus/trust/anchor"
 	"isthmus.dev/isthmus/trust/ca"
@@ -60,7 +60,7 @@ func TestFormer(t *testing.T) {
 				ID: mesh.WorkloadID(td, "shop", "reviews"), Key: key.Public(), CommonName: "reviews-1", Unit: "sidecar", Usage: ca.UsageBoth, Life: ca.WorkloadLeafLife,
 			}, now)
 			must(t, err)
-			_, err = issuer.Issue(t.Context(), &pb.IssueRequest{Csr: csr, Expired: [][]byte{leaf.Raw, test.by.Certificate.Raw}})
+			_, err = issuer.Issue(t.Context(), &workloadpb.IssueRequest{Csr: csr, Expired: [][]byte{leaf.Raw, test.by.Certificate.Raw}})
 			if status.Code(err) != test.want {
 				t.Errorf("%s, %v later: %v, want %v", test.why, late, err, test.want)
 			}

@@ -20,7 +20,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	"isthmus.dev/isthmus/api/rpc/workloadrpc"
-	pb "isthmus.dev/isthmus/api/workload"
+	"isthmus.dev/isthmus/api/workloadpb"
 	"isthmus.dev/isthmus/internal/hint"
 	"isthmus.dev/isthmus/mesh"
 	"isthmus.dev/isthmus/trust/anchor"
@@ -149,7 +149,7 @@ func (c *cluster) serve(network string) {
 }
 
 // issue calls the service as an agent would, with a certificate or without.
-func (c *cluster) issue(r *pb.IssueRequest, cert *tls.Certificate) (*pb.IssueResponse, error) {
+func (c *cluster) issue(r *workloadpb.IssueRequest, cert *tls.Certificate) (*workloadpb.IssueResponse, error) {
 	c.t.Helper()
 	client := anchor.TLS{
 		Verifier: func() *anchor.Verifier { return c.verifier },
@@ -176,12 +176,12 @@ func newKey(t *testing.T) (crypto.Signer, []byte) {
 }
 
 // first redeems a new token and returns the certificate it gave.
-func (c *cluster) first(r identity.Record) (*tls.Certificate, *pb.IssueResponse) {
+func (c *cluster) first(r identity.Record) (*tls.Certificate, *workloadpb.IssueResponse) {
 	c.t.Helper()
 	tok, err := c.issuer.Mint(r)
 	must(c.t, err)
 	key, csr := newKey(c.t)
-	out, err := c.issue(&pb.IssueRequest{TokenId: tok.Id, TokenSecret: tok.Secret, Csr: csr}, nil)
+	out, err := c.issue(&workloadpb.IssueRequest{TokenId: tok.Id, TokenSecret: tok.Secret, Csr: csr}, nil)
 	must(c.t, err)
 	return &tls.Certificate{Certificate: out.Chain, PrivateKey: key}, out
 }
@@ -209,7 +209,7 @@ func testIssue(t *testing.T, c *cluster) {
 	}
 	// Renewal: by the certificate, with another key, as the same proxy.
 	_, csr := newKey(t)
-	again, err := c.issue(&pb.IssueRequest{Csr: csr}, cert)
+	again, err := c.issue(&workloadpb.IssueRequest{Csr: csr}, cert)
 	must(t, err)
 	p, err = c.verifier.VerifyDER(again.Chain, anchor.Client)
 	must(t, err)
@@ -220,7 +220,7 @@ func testIssue(t *testing.T, c *cluster) {
 		t.Errorf("kept %v, want both certificates", got)
 	}
 	c.registered.Store(false)
-	if _, err := c.issue(&pb.IssueRequest{Csr: csr}, cert); status.Code(err) != codes.PermissionDenied {
+	if _, err := c.issue(&workloadpb.IssueRequest{Csr: csr}, cert); status.Code(err) != codes.PermissionDenied {
 		t.Errorf("renewed after the end of its registration: %v", err)
 	}
 }
@@ -241,7 +241,7 @@ func TestBasis(t *testing.T) {
 		c.ca, c.basis = &ca.Issuer{Certificate: next, Chain: []*x509.Certificate{next}, Signer: key}, identity.Basis{Root: mesh.RootID{2}, Epoch: 5}
 	}
 	_, csr := newKey(t)
-	out, err = c.issue(&pb.IssueRequest{Csr: csr}, cert)
+	out, err = c.issue(&workloadpb.IssueRequest{Csr: csr}, cert)
 	must(t, err)
 	if string(out.Chain[1]) != string(next.Raw) || out.Epoch != 5 || c.kept[1].Basis != c.basis {
 		t.Errorf("told epoch %d, kept %+v; it is by the new issuer: %v", out.Epoch, c.kept[1], string(out.Chain[1]) == string(next.Raw))
@@ -251,11 +251,11 @@ func TestBasis(t *testing.T) {
 func TestTokenOnce(t *testing.T) {
 	c := newCluster(t, "unix")
 	_, csr := newKey(t)
-	use := func(tok *pb.Token) error {
-		_, err := c.issue(&pb.IssueRequest{TokenId: tok.Id, TokenSecret: tok.Secret, Csr: csr}, nil)
+	use := func(tok *workloadpb.Token) error {
+		_, err := c.issue(&workloadpb.IssueRequest{TokenId: tok.Id, TokenSecret: tok.Secret, Csr: csr}, nil)
 		return err
 	}
-	mint := func() *pb.Token {
+	mint := func() *workloadpb.Token {
 		tok, err := c.issuer.Mint(reviews)
 		must(t, err)
 		return tok
@@ -284,7 +284,7 @@ func TestTokenOnce(t *testing.T) {
 	forged, half := mint(), mint()
 	forged.Secret[0] ^= 1
 	half.Secret = nil
-	for why, tok := range map[string]*pb.Token{"late": late, "forged": forged, "without secret": half, "unknown": {Id: []byte("x"), Secret: []byte("y")}} {
+	for why, tok := range map[string]*workloadpb.Token{"late": late, "forged": forged, "without secret": half, "unknown": {Id: []byte("x"), Secret: []byte("y")}} {
 		if err := use(tok); status.Code(err) != codes.Unauthenticated || !strings.Contains(err.Error(), "unknown, already used or older") {
 			t.Errorf("%s token: %v", why, err)
 		}
@@ -334,7 +334,7 @@ func TestRenewalNeedsOwnProxy(t *testing.T) {
 	for _, test := range tests {
 		t.Run(test.why, func(t *testing.T) {
 			_, csr := newKey(t)
-			if _, err := c.issue(&pb.IssueRequest{Csr: csr}, test.cert); status.Code(err) != test.want {
+			if _, err := c.issue(&workloadpb.IssueRequest{Csr: csr}, test.cert); status.Code(err) != test.want {
 				t.Errorf("%v, want %v", err, test.want)
 			}
 		})

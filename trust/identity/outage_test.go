@@ -5,7 +5,7 @@ import (
 	"testing"
 	"time"
 
-	pb "isthmus.dev/isthmus/api/workload"
+	"isthmus.dev/isthmus/api/workloadpb"
 	"isthmus.dev/isthmus/mesh"
 	"isthmus.dev/isthmus/trust/anchor"
 	"isthmus.dev/isthmus/trust/ca"
@@ -25,7 +25,7 @@ func TestOutageExtendsTheTimeToRenew(t *testing.T) {
 			Registered: func(context.Context, identity.Record) error { return nil },
 			Keep:       func(context.Context, identity.Issued) error { return nil },
 		})
-		_, err := issuer.Issue(t.Context(), &pb.IssueRequest{Csr: csrOf(t, cert), Expired: cert.Certificate})
+		_, err := issuer.Issue(t.Context(), &workloadpb.IssueRequest{Csr: csrOf(t, cert), Expired: cert.Certificate})
 		if (err == nil) != accepted {
 			t.Errorf("30 days late after an outage of %v: %v, want accepted: %v", outage, err, accepted)
 		}

@@ -9,7 +9,7 @@ import (
 	"slices"
 	"time"
 
-	pb "isthmus.dev/isthmus/api/workload"
+	"isthmus.dev/isthmus/api/workloadpb"
 	"isthmus.dev/isthmus/mesh"
 	"isthmus.dev/isthmus/trust/ca"
 )
@@ -39,12 +39,12 @@ func (i *Issuer) sign(ctx context.Context, a *authority, l ca.Leaf, request []by
 }
 
 // namesOf are what the proxy is to put into its request.
-func namesOf(l ca.Leaf) *pb.Names {
-	return &pb.Names{SpiffeId: l.ID.String(), CommonName: l.CommonName, OrganizationalUnit: l.Unit, SerialNumber: l.Serial}
+func namesOf(l ca.Leaf) *workloadpb.Names {
+	return &workloadpb.Names{SpiffeId: l.ID.String(), CommonName: l.CommonName, OrganizationalUnit: l.Unit, SerialNumber: l.Serial}
 }
 
 // RequestNamed makes a proxy's request with the names that an answer asked for. Only the holder of key can.
-func RequestNamed(key crypto.Signer, n *pb.Names) ([]byte, error) {
+func RequestNamed(key crypto.Signer, n *workloadpb.Names) ([]byte, error) {
 	id, err := mesh.ParseSPIFFEID(n.GetSpiffeId())
 	if err != nil {
 		return nil, fmt.Errorf("names requested by the control plane: %w", err)

@@ -11,7 +11,7 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
-	pb "isthmus.dev/isthmus/api/workload"
+	"isthmus.dev/isthmus/api/workloadpb"
 	"isthmus.dev/isthmus/mesh"
 	"isthmus.dev/isthmus/trust/ca"
 	"isthmus.dev/isthmus/trust/identity"
@@ -61,7 +61,7 @@ func TestSigner(t *testing.T) {
 	token, err := c.issuer.Mint(reviews)
 	must(t, err)
 	own, csr := newKey(t)
-	request := &pb.IssueRequest{TokenId: token.Id, TokenSecret: token.Secret, Csr: csr}
+	request := &workloadpb.IssueRequest{TokenId: token.Id, TokenSecret: token.Secret, Csr: csr}
 	answer, err := c.issue(request, nil)
 	must(t, err)
 	if len(answer.Chain) > 0 || answer.Names.GetSpiffeId() != "spiffe://west.fed.test/ns/shop/sa/reviews" {
@@ -81,7 +81,7 @@ func TestSigner(t *testing.T) {
 	}
 
 	c.clock.Store(int64(ca.WorkloadLeafLife + time.Hour))
-	if answer, err = c.issue(&pb.IssueRequest{Expired: answer.Chain, Csr: request.Csr}, nil); err != nil || len(answer.Chain) != 3 {
+	if answer, err = c.issue(&workloadpb.IssueRequest{Expired: answer.Chain, Csr: request.Csr}, nil); err != nil || len(answer.Chain) != 3 {
 		t.Errorf("after its end: %v, %v", answer, err)
 	}
 }

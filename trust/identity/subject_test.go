@@ -3,7 +3,7 @@ package identity_test
 import (
 	"testing"
 
-	pb "isthmus.dev/isthmus/api/workload"
+	"isthmus.dev/isthmus/api/workloadpb"
 	"isthmus.dev/isthmus/trust/anchor"
 	"isthmus.dev/isthmus/trust/identity"
 )
@@ -16,7 +16,7 @@ func TestNoProxyChoosesItsCommonName(t *testing.T) {
 	for _, csr := range [][]byte{request, unnamed} {
 		token, err := c.issuer.Mint(reviews)
 		must(t, err)
-		issued, err := c.issuer.Issue(t.Context(), &pb.IssueRequest{TokenId: token.Id, TokenSecret: token.Secret, Csr: csr})
+		issued, err := c.issuer.Issue(t.Context(), &workloadpb.IssueRequest{TokenId: token.Id, TokenSecret: token.Secret, Csr: csr})
 		must(t, err)
 		certs, err := anchor.ParseChain(issued.Chain)
 		must(t, err)

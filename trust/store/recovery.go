@@ -17,9 +17,9 @@ import (
 	"filippo.io/age"
 
 	"isthmus.dev/isthmus/internal/hint"
-	"isthmus.dev/isthmus/internal/passphrase"
 	"isthmus.dev/isthmus/mesh"
 	"isthmus.dev/isthmus/trust/ca"
+	"isthmus.dev/isthmus/trust/passphrase"
 )
 
 const (

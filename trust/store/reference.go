@@ -19,7 +19,7 @@ const (
 	maxLocation    = 600
 )
 
-// reference is a stored reference. It cannot sign until package internal/rootkey binds it to a key store.
+// reference is a stored reference. It cannot sign until package trust/rootkey binds it to a key store.
 type reference struct {
 	public   *ecdsa.PublicKey
 	location string

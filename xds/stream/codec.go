@@ -9,7 +9,7 @@ import (
 	"google.golang.org/grpc/keepalive"
 	"google.golang.org/grpc/mem"
 
-	"isthmus.dev/isthmus/internal/transport"
+	"isthmus.dev/isthmus/api/rpc/transport"
 )
 
 // window is how many bytes a side sends ahead of what the other has read. Both ends are near each other. A window that is not

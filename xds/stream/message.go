@@ -7,7 +7,7 @@ import (
 	"google.golang.org/grpc/mem"
 	"google.golang.org/protobuf/encoding/protowire"
 
-	"isthmus.dev/isthmus/internal/foreign"
+	"isthmus.dev/isthmus/internal/untrusted"
 	"isthmus.dev/isthmus/xds"
 )
 
@@ -24,7 +24,7 @@ func Request(m *discoveryv3.DeltaDiscoveryRequest) xds.Request {
 		Nonce:           m.GetResponseNonce(),
 	}
 	if e := m.GetErrorDetail(); e != nil {
-		if req.Nack = foreign.Clip(e.GetMessage(), maxNack); req.Nack == "" {
+		if req.Nack = untrusted.Clip(e.GetMessage(), maxNack); req.Nack == "" {
 			req.Nack = "rejected without a reason"
 		}
 	}

@@ -9,7 +9,7 @@ package adminrpc
 import (
 	protoreflect "google.golang.org/protobuf/reflect/protoreflect"
 	protoimpl "google.golang.org/protobuf/runtime/protoimpl"
-	admin "isthmus.dev/isthmus/api/admin"
+	adminpb "isthmus.dev/isthmus/api/adminpb"
 	reflect "reflect"
 	unsafe "unsafe"
 )
@@ -25,7 +25,7 @@ var File_api_rpc_adminrpc_admin_proto protoreflect.FileDescriptor
 
 const file_api_rpc_adminrpc_admin_proto_rawDesc = "" +
 	"\n" +
-	"\x1capi/rpc/adminrpc/admin.proto\x12\x10isthmus.admin.v1\x1a\x15api/admin/admin.proto\x1a\x15api/admin/event.proto\x1a\x18api/admin/forecast.proto\x1a\x13api/admin/log.proto\x1a\x18api/admin/observer.proto\x1a\x14api/admin/past.proto\x1a\x15api/admin/query.proto\x1a\x16api/admin/secret.proto\x1a\x15api/admin/share.proto\x1a\x13api/admin/tap.proto\x1a\x15api/admin/trace.proto\x1a\x17api/admin/traffic.proto\x1a\x15api/admin/trust.proto2\xcc\x03\n" +
+	"\x1capi/rpc/adminrpc/admin.proto\x12\x10isthmus.admin.v1\x1a\x17api/adminpb/admin.proto\x1a\x17api/adminpb/event.proto\x1a\x1aapi/adminpb/forecast.proto\x1a\x15api/adminpb/log.proto\x1a\x1aapi/adminpb/observer.proto\x1a\x16api/adminpb/past.proto\x1a\x17api/adminpb/query.proto\x1a\x18api/adminpb/secret.proto\x1a\x17api/adminpb/share.proto\x1a\x15api/adminpb/tap.proto\x1a\x17api/adminpb/trace.proto\x1a\x19api/adminpb/traffic.proto\x1a\x17api/adminpb/trust.proto2\xcc\x03\n" +
 	"\x06Config\x12H\n" +
 	"\x05Apply\x12\x1e.isthmus.admin.v1.ApplyRequest\x1a\x1f.isthmus.admin.v1.ApplyResponse\x12B\n" +
 	"\x03Get\x12\x1c.isthmus.admin.v1.GetRequest\x1a\x1d.isthmus.admin.v1.GetResponse\x12G\n" +
@@ -102,128 +102,128 @@ const file_api_rpc_adminrpc_admin_proto_rawDesc = "" +
 	"\tObservers\x12f\n" +
 	"\x0fIssueCredential\x12(.isthmus.admin.v1.IssueCredentialRequest\x1a).isthmus.admin.v1.IssueCredentialResponse\x12f\n" +
 	"\x0fListCredentials\x12(.isthmus.admin.v1.ListCredentialsRequest\x1a).isthmus.admin.v1.ListCredentialsResponse\x12i\n" +
-	"\x10RevokeCredential\x12).isthmus.admin.v1.RevokeCredentialRequest\x1a*.isthmus.admin.v1.RevokeCredentialResponseB/Z-isthmus.dev/isthmus/api/rpc/adminrpc;adminrpcb\x06proto3"
+	"\x10RevokeCredential\x12).isthmus.admin.v1.RevokeCredentialRequest\x1a*.isthmus.admin.v1.RevokeCredentialResponseB&Z$isthmus.dev/isthmus/api/rpc/adminrpcb\x06proto3"
 
 var file_api_rpc_adminrpc_admin_proto_goTypes = []any{
-	(*admin.ApplyRequest)(nil),               // 0: isthmus.admin.v1.ApplyRequest
-	(*admin.GetRequest)(nil),                 // 1: isthmus.admin.v1.GetRequest
-	(*admin.WatchRequest)(nil),               // 2: isthmus.admin.v1.WatchRequest
-	(*admin.HistoryRequest)(nil),             // 3: isthmus.admin.v1.HistoryRequest
-	(*admin.DeleteRequest)(nil),              // 4: isthmus.admin.v1.DeleteRequest
-	(*admin.AnalyzeRequest)(nil),             // 5: isthmus.admin.v1.AnalyzeRequest
-	(*admin.StatusRequest)(nil),              // 6: isthmus.admin.v1.StatusRequest
-	(*admin.InitRequest)(nil),                // 7: isthmus.admin.v1.InitRequest
-	(*admin.CreateTokenRequest)(nil),         // 8: isthmus.admin.v1.CreateTokenRequest
-	(*admin.ListTokensRequest)(nil),          // 9: isthmus.admin.v1.ListTokensRequest
-	(*admin.RevokeTokenRequest)(nil),         // 10: isthmus.admin.v1.RevokeTokenRequest
-	(*admin.JoinRequest)(nil),                // 11: isthmus.admin.v1.JoinRequest
-	(*admin.LeaveRequest)(nil),               // 12: isthmus.admin.v1.LeaveRequest
-	(*admin.ListClustersRequest)(nil),        // 13: isthmus.admin.v1.ListClustersRequest
-	(*admin.EvictClusterRequest)(nil),        // 14: isthmus.admin.v1.EvictClusterRequest
-	(*admin.BlockClusterRequest)(nil),        // 15: isthmus.admin.v1.BlockClusterRequest
-	(*admin.GrantNamespacesRequest)(nil),     // 16: isthmus.admin.v1.GrantNamespacesRequest
-	(*admin.ListServicesRequest)(nil),        // 17: isthmus.admin.v1.ListServicesRequest
-	(*admin.ListRoutesRequest)(nil),          // 18: isthmus.admin.v1.ListRoutesRequest
-	(*admin.ExportServiceRequest)(nil),       // 19: isthmus.admin.v1.ExportServiceRequest
-	(*admin.ProxyStatusRequest)(nil),         // 20: isthmus.admin.v1.ProxyStatusRequest
-	(*admin.InspectProxyRequest)(nil),        // 21: isthmus.admin.v1.InspectProxyRequest
-	(*admin.ExplainRequest)(nil),             // 22: isthmus.admin.v1.ExplainRequest
-	(*admin.AuthorizeRequest)(nil),           // 23: isthmus.admin.v1.AuthorizeRequest
-	(*admin.ForecastRequest)(nil),            // 24: isthmus.admin.v1.ForecastRequest
-	(*admin.ListSharesRequest)(nil),          // 25: isthmus.admin.v1.ListSharesRequest
-	(*admin.StatRequest)(nil),                // 26: isthmus.admin.v1.StatRequest
-	(*admin.EdgesRequest)(nil),               // 27: isthmus.admin.v1.EdgesRequest
-	(*admin.ListTracesRequest)(nil),          // 28: isthmus.admin.v1.ListTracesRequest
-	(*admin.GetTraceRequest)(nil),            // 29: isthmus.admin.v1.GetTraceRequest
-	(*admin.TapRequest)(nil),                 // 30: isthmus.admin.v1.TapRequest
-	(*admin.QueryRequest)(nil),               // 31: isthmus.admin.v1.QueryRequest
-	(*admin.ListMetricsRequest)(nil),         // 32: isthmus.admin.v1.ListMetricsRequest
-	(*admin.EventsRequest)(nil),              // 33: isthmus.admin.v1.EventsRequest
-	(*admin.CheckRequest)(nil),               // 34: isthmus.admin.v1.CheckRequest
-	(*admin.PastRequest)(nil),                // 35: isthmus.admin.v1.PastRequest
-	(*admin.CompareRequest)(nil),             // 36: isthmus.admin.v1.CompareRequest
-	(*admin.RegisterWorkloadRequest)(nil),    // 37: isthmus.admin.v1.RegisterWorkloadRequest
-	(*admin.DeregisterWorkloadRequest)(nil),  // 38: isthmus.admin.v1.DeregisterWorkloadRequest
-	(*admin.TrustStatusRequest)(nil),         // 39: isthmus.admin.v1.TrustStatusRequest
-	(*admin.VerifyTrustRequest)(nil),         // 40: isthmus.admin.v1.VerifyTrustRequest
-	(*admin.RotateRootRequest)(nil),          // 41: isthmus.admin.v1.RotateRootRequest
-	(*admin.ResumeRotationRequest)(nil),      // 42: isthmus.admin.v1.ResumeRotationRequest
-	(*admin.AbortRotationRequest)(nil),       // 43: isthmus.admin.v1.AbortRotationRequest
-	(*admin.AuditRequest)(nil),               // 44: isthmus.admin.v1.AuditRequest
-	(*admin.BackupAuthorityRequest)(nil),     // 45: isthmus.admin.v1.BackupAuthorityRequest
-	(*admin.RenewRecoveryRequest)(nil),       // 46: isthmus.admin.v1.RenewRecoveryRequest
-	(*admin.RestoreAuthorityRequest)(nil),    // 47: isthmus.admin.v1.RestoreAuthorityRequest
-	(*admin.TrustBundleRequest)(nil),         // 48: isthmus.admin.v1.TrustBundleRequest
-	(*admin.MakeLinkRequest)(nil),            // 49: isthmus.admin.v1.MakeLinkRequest
-	(*admin.ListLinksRequest)(nil),           // 50: isthmus.admin.v1.ListLinksRequest
-	(*admin.AcceptLinkRequest)(nil),          // 51: isthmus.admin.v1.AcceptLinkRequest
-	(*admin.RemoveLinkRequest)(nil),          // 52: isthmus.admin.v1.RemoveLinkRequest
-	(*admin.ServeBundleRequest)(nil),         // 53: isthmus.admin.v1.ServeBundleRequest
-	(*admin.CreateSecretRequest)(nil),        // 54: isthmus.admin.v1.CreateSecretRequest
-	(*admin.ListSecretsRequest)(nil),         // 55: isthmus.admin.v1.ListSecretsRequest
-	(*admin.DeleteSecretRequest)(nil),        // 56: isthmus.admin.v1.DeleteSecretRequest
-	(*admin.LogLevelsRequest)(nil),           // 57: isthmus.admin.v1.LogLevelsRequest
-	(*admin.IssueCredentialRequest)(nil),     // 58: isthmus.admin.v1.IssueCredentialRequest
-	(*admin.ListCredentialsRequest)(nil),     // 59: isthmus.admin.v1.ListCredentialsRequest
-	(*admin.RevokeCredentialRequest)(nil),    // 60: isthmus.admin.v1.RevokeCredentialRequest
-	(*admin.ApplyResponse)(nil),              // 61: isthmus.admin.v1.ApplyResponse
-	(*admin.GetResponse)(nil),                // 62: isthmus.admin.v1.GetResponse
-	(*admin.WatchEvent)(nil),                 // 63: isthmus.admin.v1.WatchEvent
-	(*admin.HistoryResponse)(nil),            // 64: isthmus.admin.v1.HistoryResponse
-	(*admin.DeleteResponse)(nil),             // 65: isthmus.admin.v1.DeleteResponse
-	(*admin.AnalyzeResponse)(nil),            // 66: isthmus.admin.v1.AnalyzeResponse
-	(*admin.StatusResponse)(nil),             // 67: isthmus.admin.v1.StatusResponse
-	(*admin.InitResponse)(nil),               // 68: isthmus.admin.v1.InitResponse
-	(*admin.CreateTokenResponse)(nil),        // 69: isthmus.admin.v1.CreateTokenResponse
-	(*admin.ListTokensResponse)(nil),         // 70: isthmus.admin.v1.ListTokensResponse
-	(*admin.RevokeTokenResponse)(nil),        // 71: isthmus.admin.v1.RevokeTokenResponse
-	(*admin.JoinResponse)(nil),               // 72: isthmus.admin.v1.JoinResponse
-	(*admin.LeaveResponse)(nil),              // 73: isthmus.admin.v1.LeaveResponse
-	(*admin.ListClustersResponse)(nil),       // 74: isthmus.admin.v1.ListClustersResponse
-	(*admin.EvictClusterResponse)(nil),       // 75: isthmus.admin.v1.EvictClusterResponse
-	(*admin.BlockClusterResponse)(nil),       // 76: isthmus.admin.v1.BlockClusterResponse
-	(*admin.GrantNamespacesResponse)(nil),    // 77: isthmus.admin.v1.GrantNamespacesResponse
-	(*admin.ListServicesResponse)(nil),       // 78: isthmus.admin.v1.ListServicesResponse
-	(*admin.ListRoutesResponse)(nil),         // 79: isthmus.admin.v1.ListRoutesResponse
-	(*admin.ExportServiceResponse)(nil),      // 80: isthmus.admin.v1.ExportServiceResponse
-	(*admin.ProxyStatusResponse)(nil),        // 81: isthmus.admin.v1.ProxyStatusResponse
-	(*admin.InspectProxyPart)(nil),           // 82: isthmus.admin.v1.InspectProxyPart
-	(*admin.ExplainResponse)(nil),            // 83: isthmus.admin.v1.ExplainResponse
-	(*admin.AuthorizeResponse)(nil),          // 84: isthmus.admin.v1.AuthorizeResponse
-	(*admin.ForecastResponse)(nil),           // 85: isthmus.admin.v1.ForecastResponse
-	(*admin.ListSharesResponse)(nil),         // 86: isthmus.admin.v1.ListSharesResponse
-	(*admin.StatResponse)(nil),               // 87: isthmus.admin.v1.StatResponse
-	(*admin.EdgesResponse)(nil),              // 88: isthmus.admin.v1.EdgesResponse
-	(*admin.ListTracesResponse)(nil),         // 89: isthmus.admin.v1.ListTracesResponse
-	(*admin.GetTraceResponse)(nil),           // 90: isthmus.admin.v1.GetTraceResponse
-	(*admin.TapResponse)(nil),                // 91: isthmus.admin.v1.TapResponse
-	(*admin.QueryResponse)(nil),              // 92: isthmus.admin.v1.QueryResponse
-	(*admin.ListMetricsResponse)(nil),        // 93: isthmus.admin.v1.ListMetricsResponse
-	(*admin.Event)(nil),                      // 94: isthmus.admin.v1.Event
-	(*admin.CheckResponse)(nil),              // 95: isthmus.admin.v1.CheckResponse
-	(*admin.PastResponse)(nil),               // 96: isthmus.admin.v1.PastResponse
-	(*admin.CompareResponse)(nil),            // 97: isthmus.admin.v1.CompareResponse
-	(*admin.RegisterWorkloadResponse)(nil),   // 98: isthmus.admin.v1.RegisterWorkloadResponse
-	(*admin.DeregisterWorkloadResponse)(nil), // 99: isthmus.admin.v1.DeregisterWorkloadResponse
-	(*admin.TrustStatusResponse)(nil),        // 100: isthmus.admin.v1.TrustStatusResponse
-	(*admin.VerifyTrustResponse)(nil),        // 101: isthmus.admin.v1.VerifyTrustResponse
-	(*admin.RotateRootResponse)(nil),         // 102: isthmus.admin.v1.RotateRootResponse
-	(*admin.ResumeRotationResponse)(nil),     // 103: isthmus.admin.v1.ResumeRotationResponse
-	(*admin.AbortRotationResponse)(nil),      // 104: isthmus.admin.v1.AbortRotationResponse
-	(*admin.AuditResponse)(nil),              // 105: isthmus.admin.v1.AuditResponse
-	(*admin.BackupAuthorityResponse)(nil),    // 106: isthmus.admin.v1.BackupAuthorityResponse
-	(*admin.RenewRecoveryResponse)(nil),      // 107: isthmus.admin.v1.RenewRecoveryResponse
-	(*admin.RestoreAuthorityResponse)(nil),   // 108: isthmus.admin.v1.RestoreAuthorityResponse
-	(*admin.TrustBundleResponse)(nil),        // 109: isthmus.admin.v1.TrustBundleResponse
-	(*admin.Link)(nil),                       // 110: isthmus.admin.v1.Link
-	(*admin.ListLinksResponse)(nil),          // 111: isthmus.admin.v1.ListLinksResponse
-	(*admin.Secret)(nil),                     // 112: isthmus.admin.v1.Secret
-	(*admin.ListSecretsResponse)(nil),        // 113: isthmus.admin.v1.ListSecretsResponse
-	(*admin.DeleteSecretResponse)(nil),       // 114: isthmus.admin.v1.DeleteSecretResponse
-	(*admin.LogLevelsResponse)(nil),          // 115: isthmus.admin.v1.LogLevelsResponse
-	(*admin.IssueCredentialResponse)(nil),    // 116: isthmus.admin.v1.IssueCredentialResponse
-	(*admin.ListCredentialsResponse)(nil),    // 117: isthmus.admin.v1.ListCredentialsResponse
-	(*admin.RevokeCredentialResponse)(nil),   // 118: isthmus.admin.v1.RevokeCredentialResponse
+	(*adminpb.ApplyRequest)(nil),               // 0: isthmus.admin.v1.ApplyRequest
+	(*adminpb.GetRequest)(nil),                 // 1: isthmus.admin.v1.GetRequest
+	(*adminpb.WatchRequest)(nil),               // 2: isthmus.admin.v1.WatchRequest
+	(*adminpb.HistoryRequest)(nil),             // 3: isthmus.admin.v1.HistoryRequest
+	(*adminpb.DeleteRequest)(nil),              // 4: isthmus.admin.v1.DeleteRequest
+	(*adminpb.AnalyzeRequest)(nil),             // 5: isthmus.admin.v1.AnalyzeRequest
+	(*adminpb.StatusRequest)(nil),              // 6: isthmus.admin.v1.StatusRequest
+	(*adminpb.InitRequest)(nil),                // 7: isthmus.admin.v1.InitRequest
+	(*adminpb.CreateTokenRequest)(nil),         // 8: isthmus.admin.v1.CreateTokenRequest
+	(*adminpb.ListTokensRequest)(nil),          // 9: isthmus.admin.v1.ListTokensRequest
+	(*adminpb.RevokeTokenRequest)(nil),         // 10: isthmus.admin.v1.RevokeTokenRequest
+	(*adminpb.JoinRequest)(nil),                // 11: isthmus.admin.v1.JoinRequest
+	(*adminpb.LeaveRequest)(nil),               // 12: isthmus.admin.v1.LeaveRequest
+	(*adminpb.ListClustersRequest)(nil),        // 13: isthmus.admin.v1.ListClustersRequest
+	(*adminpb.EvictClusterRequest)(nil),        // 14: isthmus.admin.v1.EvictClusterRequest
+	(*adminpb.BlockClusterRequest)(nil),        // 15: isthmus.admin.v1.BlockClusterRequest
+	(*adminpb.GrantNamespacesRequest)(nil),     // 16: isthmus.admin.v1.GrantNamespacesRequest
+	(*adminpb.ListServicesRequest)(nil),        // 17: isthmus.admin.v1.ListServicesRequest
+	(*adminpb.ListRoutesRequest)(nil),          // 18: isthmus.admin.v1.ListRoutesRequest
+	(*adminpb.ExportServiceRequest)(nil),       // 19: isthmus.admin.v1.ExportServiceRequest
+	(*adminpb.ProxyStatusRequest)(nil),         // 20: isthmus.admin.v1.ProxyStatusRequest
+	(*adminpb.InspectProxyRequest)(nil),        // 21: isthmus.admin.v1.InspectProxyRequest
+	(*adminpb.ExplainRequest)(nil),             // 22: isthmus.admin.v1.ExplainRequest
+	(*adminpb.AuthorizeRequest)(nil),           // 23: isthmus.admin.v1.AuthorizeRequest
+	(*adminpb.ForecastRequest)(nil),            // 24: isthmus.admin.v1.ForecastRequest
+	(*adminpb.ListSharesRequest)(nil),          // 25: isthmus.admin.v1.ListSharesRequest
+	(*adminpb.StatRequest)(nil),                // 26: isthmus.admin.v1.StatRequest
+	(*adminpb.EdgesRequest)(nil),               // 27: isthmus.admin.v1.EdgesRequest
+	(*adminpb.ListTracesRequest)(nil),          // 28: isthmus.admin.v1.ListTracesRequest
+	(*adminpb.GetTraceRequest)(nil),            // 29: isthmus.admin.v1.GetTraceRequest
+	(*adminpb.TapRequest)(nil),                 // 30: isthmus.admin.v1.TapRequest
+	(*adminpb.QueryRequest)(nil),               // 31: isthmus.admin.v1.QueryRequest
+	(*adminpb.ListMetricsRequest)(nil),         // 32: isthmus.admin.v1.ListMetricsRequest
+	(*adminpb.EventsRequest)(nil),              // 33: isthmus.admin.v1.EventsRequest
+	(*adminpb.CheckRequest)(nil),               // 34: isthmus.admin.v1.CheckRequest
+	(*adminpb.PastRequest)(nil),                // 35: isthmus.admin.v1.PastRequest
+	(*adminpb.CompareRequest)(nil),             // 36: isthmus.admin.v1.CompareRequest
+	(*adminpb.RegisterWorkloadRequest)(nil),    // 37: isthmus.admin.v1.RegisterWorkloadRequest
+	(*adminpb.DeregisterWorkloadRequest)(nil),  // 38: isthmus.admin.v1.DeregisterWorkloadRequest
+	(*adminpb.TrustStatusRequest)(nil),         // 39: isthmus.admin.v1.TrustStatusRequest
+	(*adminpb.VerifyTrustRequest)(nil),         // 40: isthmus.admin.v1.VerifyTrustRequest
+	(*adminpb.RotateRootRequest)(nil),          // 41: isthmus.admin.v1.RotateRootRequest
+	(*adminpb.ResumeRotationRequest)(nil),      // 42: isthmus.admin.v1.ResumeRotationRequest
+	(*adminpb.AbortRotationRequest)(nil),       // 43: isthmus.admin.v1.AbortRotationRequest
+	(*adminpb.AuditRequest)(nil),               // 44: isthmus.admin.v1.AuditRequest
+	(*adminpb.BackupAuthorityRequest)(nil),     // 45: isthmus.admin.v1.BackupAuthorityRequest
+	(*adminpb.RenewRecoveryRequest)(nil),       // 46: isthmus.admin.v1.RenewRecoveryRequest
+	(*adminpb.RestoreAuthorityRequest)(nil),    // 47: isthmus.admin.v1.RestoreAuthorityRequest
+	(*adminpb.TrustBundleRequest)(nil),         // 48: isthmus.admin.v1.TrustBundleRequest
+	(*adminpb.MakeLinkRequest)(nil),            // 49: isthmus.admin.v1.MakeLinkRequest
+	(*adminpb.ListLinksRequest)(nil),           // 50: isthmus.admin.v1.ListLinksRequest
+	(*adminpb.AcceptLinkRequest)(nil),          // 51: isthmus.admin.v1.AcceptLinkRequest
+	(*adminpb.RemoveLinkRequest)(nil),          // 52: isthmus.admin.v1.RemoveLinkRequest
+	(*adminpb.ServeBundleRequest)(nil),         // 53: isthmus.admin.v1.ServeBundleRequest
+	(*adminpb.CreateSecretRequest)(nil),        // 54: isthmus.admin.v1.CreateSecretRequest
+	(*adminpb.ListSecretsRequest)(nil),         // 55: isthmus.admin.v1.ListSecretsRequest
+	(*adminpb.DeleteSecretRequest)(nil),        // 56: isthmus.admin.v1.DeleteSecretRequest
+	(*adminpb.LogLevelsRequest)(nil),           // 57: isthmus.admin.v1.LogLevelsRequest
+	(*adminpb.IssueCredentialRequest)(nil),     // 58: isthmus.admin.v1.IssueCredentialRequest
+	(*adminpb.ListCredentialsRequest)(nil),     // 59: isthmus.admin.v1.ListCredentialsRequest
+	(*adminpb.RevokeCredentialRequest)(nil),    // 60: isthmus.admin.v1.RevokeCredentialRequest
+	(*adminpb.ApplyResponse)(nil),              // 61: isthmus.admin.v1.ApplyResponse
+	(*adminpb.GetResponse)(nil),                // 62: isthmus.admin.v1.GetResponse
+	(*adminpb.WatchEvent)(nil),                 // 63: isthmus.admin.v1.WatchEvent
+	(*adminpb.HistoryResponse)(nil),            // 64: isthmus.admin.v1.HistoryResponse
+	(*adminpb.DeleteResponse)(nil),             // 65: isthmus.admin.v1.DeleteResponse
+	(*adminpb.AnalyzeResponse)(nil),            // 66: isthmus.admin.v1.AnalyzeResponse
+	(*adminpb.StatusResponse)(nil),             // 67: isthmus.admin.v1.StatusResponse
+	(*adminpb.InitResponse)(nil),               // 68: isthmus.admin.v1.InitResponse
+	(*adminpb.CreateTokenResponse)(nil),        // 69: isthmus.admin.v1.CreateTokenResponse
+	(*adminpb.ListTokensResponse)(nil),         // 70: isthmus.admin.v1.ListTokensResponse
+	(*adminpb.RevokeTokenResponse)(nil),        // 71: isthmus.admin.v1.RevokeTokenResponse
+	(*adminpb.JoinResponse)(nil),               // 72: isthmus.admin.v1.JoinResponse
+	(*adminpb.LeaveResponse)(nil),              // 73: isthmus.admin.v1.LeaveResponse
+	(*adminpb.ListClustersResponse)(nil),       // 74: isthmus.admin.v1.ListClustersResponse
+	(*adminpb.EvictClusterResponse)(nil),       // 75: isthmus.admin.v1.EvictClusterResponse
+	(*adminpb.BlockClusterResponse)(nil),       // 76: isthmus.admin.v1.BlockClusterResponse
+	(*adminpb.GrantNamespacesResponse)(nil),    // 77: isthmus.admin.v1.GrantNamespacesResponse
+	(*adminpb.ListServicesResponse)(nil),       // 78: isthmus.admin.v1.ListServicesResponse
+	(*adminpb.ListRoutesResponse)(nil),         // 79: isthmus.admin.v1.ListRoutesResponse
+	(*adminpb.ExportServiceResponse)(nil),      // 80: isthmus.admin.v1.ExportServiceResponse
+	(*adminpb.ProxyStatusResponse)(nil),        // 81: isthmus.admin.v1.ProxyStatusResponse
+	(*adminpb.InspectProxyPart)(nil),           // 82: isthmus.admin.v1.InspectProxyPart
+	(*adminpb.ExplainResponse)(nil),            // 83: isthmus.admin.v1.ExplainResponse
+	(*adminpb.AuthorizeResponse)(nil),          // 84: isthmus.admin.v1.AuthorizeResponse
+	(*adminpb.ForecastResponse)(nil),           // 85: isthmus.admin.v1.ForecastResponse
+	(*adminpb.ListSharesResponse)(nil),         // 86: isthmus.admin.v1.ListSharesResponse
+	(*adminpb.StatResponse)(nil),               // 87: isthmus.admin.v1.StatResponse
+	(*adminpb.EdgesResponse)(nil),              // 88: isthmus.admin.v1.EdgesResponse
+	(*adminpb.ListTracesResponse)(nil),         // 89: isthmus.admin.v1.ListTracesResponse
+	(*adminpb.GetTraceResponse)(nil),           // 90: isthmus.admin.v1.GetTraceResponse
+	(*adminpb.TapResponse)(nil),                // 91: isthmus.admin.v1.TapResponse
+	(*adminpb.QueryResponse)(nil),              // 92: isthmus.admin.v1.QueryResponse
+	(*adminpb.ListMetricsResponse)(nil),        // 93: isthmus.admin.v1.ListMetricsResponse
+	(*adminpb.Event)(nil),                      // 94: isthmus.admin.v1.Event
+	(*adminpb.CheckResponse)(nil),              // 95: isthmus.admin.v1.CheckResponse
+	(*adminpb.PastResponse)(nil),               // 96: isthmus.admin.v1.PastResponse
+	(*adminpb.CompareResponse)(nil),            // 97: isthmus.admin.v1.CompareResponse
+	(*adminpb.RegisterWorkloadResponse)(nil),   // 98: isthmus.admin.v1.RegisterWorkloadResponse
+	(*adminpb.DeregisterWorkloadResponse)(nil), // 99: isthmus.admin.v1.DeregisterWorkloadResponse
+	(*adminpb.TrustStatusResponse)(nil),        // 100: isthmus.admin.v1.TrustStatusResponse
+	(*adminpb.VerifyTrustResponse)(nil),        // 101: isthmus.admin.v1.VerifyTrustResponse
+	(*adminpb.RotateRootResponse)(nil),         // 102: isthmus.admin.v1.RotateRootResponse
+	(*adminpb.ResumeRotationResponse)(nil),     // 103: isthmus.admin.v1.ResumeRotationResponse
+	(*adminpb.AbortRotationResponse)(nil),      // 104: isthmus.admin.v1.AbortRotationResponse
+	(*adminpb.AuditResponse)(nil),              // 105: isthmus.admin.v1.AuditResponse
+	(*adminpb.BackupAuthorityResponse)(nil),    // 106: isthmus.admin.v1.BackupAuthorityResponse
+	(*adminpb.RenewRecoveryResponse)(nil),      // 107: isthmus.admin.v1.RenewRecoveryResponse
+	(*adminpb.RestoreAuthorityResponse)(nil),   // 108: isthmus.admin.v1.RestoreAuthorityResponse
+	(*adminpb.TrustBundleResponse)(nil),        // 109: isthmus.admin.v1.TrustBundleResponse
+	(*adminpb.Link)(nil),                       // 110: isthmus.admin.v1.Link
+	(*adminpb.ListLinksResponse)(nil),          // 111: isthmus.admin.v1.ListLinksResponse
+	(*adminpb.Secret)(nil),                     // 112: isthmus.admin.v1.Secret
+	(*adminpb.ListSecretsResponse)(nil),        // 113: isthmus.admin.v1.ListSecretsResponse
+	(*adminpb.DeleteSecretResponse)(nil),       // 114: isthmus.admin.v1.DeleteSecretResponse
+	(*adminpb.LogLevelsResponse)(nil),          // 115: isthmus.admin.v1.LogLevelsResponse
+	(*adminpb.IssueCredentialResponse)(nil),    // 116: isthmus.admin.v1.IssueCredentialResponse
+	(*adminpb.ListCredentialsResponse)(nil),    // 117: isthmus.admin.v1.ListCredentialsResponse
+	(*adminpb.RevokeCredentialResponse)(nil),   // 118: isthmus.admin.v1.RevokeCredentialResponse
 }
 var file_api_rpc_adminrpc_admin_proto_depIdxs = []int32{
 	0,   // 0: isthmus.admin.v1.Config.Apply:input_type -> isthmus.admin.v1.ApplyRequest

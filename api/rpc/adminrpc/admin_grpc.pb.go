@@ -11,7 +11,7 @@ import (
 	grpc "google.golang.org/grpc"
 	codes "google.golang.org/grpc/codes"
 	status "google.golang.org/grpc/status"
-	admin "isthmus.dev/isthmus/api/admin"
+	adminpb "isthmus.dev/isthmus/api/adminpb"
 )
 
 // This is a compile-time assertion to ensure that this generated file
@@ -34,12 +34,12 @@ const (
 //
 // Config reads and writes configuration objects.
 type ConfigClient interface {
-	Apply(ctx context.Context, in *admin.ApplyRequest, opts ...grpc.CallOption) (*admin.ApplyResponse, error)
-	Get(ctx context.Context, in *admin.GetRequest, opts ...grpc.CallOption) (*admin.GetResponse, error)
-	Watch(ctx context.Context, in *admin.WatchRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[admin.WatchEvent], error)
-	History(ctx context.Context, in *admin.HistoryRequest, opts ...grpc.CallOption) (*admin.HistoryResponse, error)
-	Delete(ctx context.Context, in *admin.DeleteRequest, opts ...grpc.CallOption) (*admin.DeleteResponse, error)
-	Analyze(ctx context.Context, in *admin.AnalyzeRequest, opts ...grpc.CallOption) (*admin.AnalyzeResponse, error)
+	Apply(ctx context.Context, in *adminpb.ApplyRequest, opts ...grpc.CallOption) (*adminpb.ApplyResponse, error)
+	Get(ctx context.Context, in *adminpb.GetRequest, opts ...grpc.CallOption) (*adminpb.GetResponse, error)
+	Watch(ctx context.Context, in *adminpb.WatchRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[adminpb.WatchEvent], error)
+	History(ctx context.Context, in *adminpb.HistoryRequest, opts ...grpc.CallOption) (*adminpb.HistoryResponse, error)
+	Delete(ctx context.Context, in *adminpb.DeleteRequest, opts ...grpc.CallOption) (*adminpb.DeleteResponse, error)
+	Analyze(ctx context.Context, in *adminpb.AnalyzeRequest, opts ...grpc.CallOption) (*adminpb.AnalyzeResponse, error)
 }
 
 type configClient struct {
@@ -50,9 +50,9 @@ func NewConfigClient(cc grpc.ClientConnInterface) ConfigClient {
 	return &configClient{cc}
 }
 
-func (c *configClient) Apply(ctx context.Context, in *admin.ApplyRequest, opts ...grpc.CallOption) (*admin.ApplyResponse, error) {
+func (c *configClient) Apply(ctx context.Context, in *adminpb.ApplyRequest, opts ...grpc.CallOption) (*adminpb.ApplyResponse, error) {
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
-	out := new(admin.ApplyResponse)
+	out := new(adminpb.ApplyResponse)
 	err := c.cc.Invoke(ctx, Config_Apply_FullMethodName, in, out, cOpts...)
 	if err != nil {
 		return nil, err
@@ -60,9 +60,9 @@ func (c *configClient) Apply(ctx context.Context, in *admin.ApplyRequest, opts .
 	return out, nil
 }
 
-func (c *configClient) Get(ctx context.Context, in *admin.GetRequest, opts ...grpc.CallOption) (*admin.GetResponse, error) {
+func (c *configClient) Get(ctx context.Context, in *adminpb.GetRequest, opts ...grpc.CallOption) (*adminpb.GetResponse, error) {
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
-	out := new(admin.GetResponse)
+	out := new(adminpb.GetResponse)
 	err := c.cc.Invoke(ctx, Config_Get_FullMethodName, in, out, cOpts...)
 	if err != nil {
 		return nil, err
@@ -70,13 +70,13 @@ func (c *configClient) Get(ctx context.Context, in *admin.GetRequest, opts ...gr
 	return out, nil
 }
 
-func (c *configClient) Watch(ctx context.Context, in *admin.WatchRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[admin.WatchEvent], error) {
+func (c *configClient) Watch(ctx context.Context, in *adminpb.WatchRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[adminpb.WatchEvent], error) {
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
 	stream, err := c.cc.NewStream(ctx, &Config_ServiceDesc.Streams[0], Config_Watch_FullMethodName, cOpts...)
 	if err != nil {
 		return nil, err
 	}
-	x := &grpc.GenericClientStream[admin.WatchRequest, admin.WatchEvent]{ClientStream: stream}
+	x := &grpc.GenericClientStream[adminpb.WatchRequest, adminpb.WatchEvent]{ClientStream: stream}
 	if err := x.ClientStream.SendMsg(in); err != nil {
 		return nil, err
 	}
@@ -87,11 +87,11 @@ func (c *configClient) Watch(ctx context.Context, in *admin.WatchRequest, opts .
 }
 
 // This type alias is provided for backwards compatibility with existing code that references the prior non-generic stream type by name.
-type Config_WatchClient = grpc.ServerStreamingClient[admin.WatchEvent]
+type Config_WatchClient = grpc.ServerStreamingClient[adminpb.WatchEvent]
 
-func (c *configClient) History(ctx context.Context, in *admin.HistoryRequest, opts ...grpc.CallOption) (*admin.HistoryResponse, error) {
+func (c *configClient) History(ctx context.Context, in *adminpb.HistoryRequest, opts ...grpc.CallOption) (*adminpb.HistoryResponse, error) {
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
-	out := new(admin.HistoryResponse)
+	out := new(adminpb.HistoryResponse)
 	err := c.cc.Invoke(ctx, Config_History_FullMethodName, in, out, cOpts...)
 	if err != nil {
 		return nil, err
@@ -99,9 +99,9 @@ func (c *configClient) History(ctx context.Context, in *admin.HistoryRequest, op
 	return out, nil
 }
 
-func (c *configClient) Delete(ctx context.Context, in *admin.DeleteRequest, opts ...grpc.CallOption) (*admin.DeleteResponse, error) {
+func (c *configClient) Delete(ctx context.Context, in *adminpb.DeleteRequest, opts ...grpc.CallOption) (*adminpb.DeleteResponse, error) {
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
-	out := new(admin.DeleteResponse)
+	out := new(adminpb.DeleteResponse)
 	err := c.cc.Invoke(ctx, Config_Delete_FullMethodName, in, out, cOpts...)
 	if err != nil {
 		return nil, err
@@ -109,9 +109,9 @@ func (c *configClient) Delete(ctx context.Context, in *admin.DeleteRequest, opts
 	return out, nil
 }
 
-func (c *configClient) Analyze(ctx context.Context, in *admin.AnalyzeRequest, opts ...grpc.CallOption) (*admin.AnalyzeResponse, error) {
+func (c *configClient) Analyze(ctx context.Context, in *adminpb.AnalyzeRequest, opts ...grpc.CallOption) (*adminpb.AnalyzeResponse, error) {
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
-	out := new(admin.AnalyzeResponse)
+	out := new(adminpb.AnalyzeResponse)
 	err := c.cc.Invoke(ctx, Config_Analyze_FullMethodName, in, out, cOpts...)
 	if err != nil {
 		return nil, err
@@ -125,12 +125,12 @@ func (c *configClient) Analyze(ctx context.Context, in *admin.AnalyzeRequest, op
 //
 // Config reads and writes configuration objects.
 type ConfigServer interface {
-	Apply(context.Context, *admin.ApplyRequest) (*admin.ApplyResponse, error)
-	Get(context.Context, *admin.GetRequest) (*admin.GetResponse, error)
-	Watch(*admin.WatchRequest, grpc.ServerStreamingServer[admin.WatchEvent]) error
-	History(context.Context, *admin.HistoryRequest) (*admin.HistoryResponse, error)
-	Delete(context.Context, *admin.DeleteRequest) (*admin.DeleteResponse, error)
-	Analyze(context.Context, *admin.AnalyzeRequest) (*admin.AnalyzeResponse, error)
+	Apply(context.Context, *adminpb.ApplyRequest) (*adminpb.ApplyResponse, error)
+	Get(context.Context, *adminpb.GetRequest) (*adminpb.GetResponse, error)
+	Watch(*adminpb.WatchRequest, grpc.ServerStreamingServer[adminpb.WatchEvent]) error
+	History(context.Context, *adminpb.HistoryRequest) (*adminpb.HistoryResponse, error)
+	Delete(context.Context, *adminpb.DeleteRequest) (*adminpb.DeleteResponse, error)
+	Analyze(context.Context, *adminpb.AnalyzeRequest) (*adminpb.AnalyzeResponse, error)
 	mustEmbedUnimplementedConfigServer()
 }
 
@@ -141,22 +141,22 @@ type ConfigServer interface {
 // pointer dereference when methods are called.
 type UnimplementedConfigServer struct{}
 
-func (UnimplementedConfigServer) Apply(context.Context, *admin.ApplyRequest) (*admin.ApplyResponse, error) {
+func (UnimplementedConfigServer) Apply(context.Context, *adminpb.ApplyRequest) (*adminpb.ApplyResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method Apply not implemented")
 }
-func (UnimplementedConfigServer) Get(context.Context, *admin.GetRequest) (*admin.GetResponse, error) {
+func (UnimplementedConfigServer) Get(context.Context, *adminpb.GetRequest) (*adminpb.GetResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method Get not implemented")
 }
-func (UnimplementedConfigServer) Watch(*admin.WatchRequest, grpc.ServerStreamingServer[admin.WatchEvent]) error {
+func (UnimplementedConfigServer) Watch(*adminpb.WatchRequest, grpc.ServerStreamingServer[adminpb.WatchEvent]) error {
 	return status.Error(codes.Unimplemented, "method Watch not implemented")
 }
-func (UnimplementedConfigServer) History(context.Context, *admin.HistoryRequest) (*admin.HistoryResponse, error) {
+func (UnimplementedConfigServer) History(context.Context, *adminpb.HistoryRequest) (*adminpb.HistoryResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method History not implemented")
 }
-func (UnimplementedConfigServer) Delete(context.Context, *admin.DeleteRequest) (*admin.DeleteResponse, error) {
+func (UnimplementedConfigServer) Delete(context.Context, *adminpb.DeleteRequest) (*adminpb.DeleteResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method Delete not implemented")
 }
-func (UnimplementedConfigServer) Analyze(context.Context, *admin.AnalyzeRequest) (*admin.AnalyzeResponse, error) {
+func (UnimplementedConfigServer) Analyze(context.Context, *adminpb.AnalyzeRequest) (*adminpb.AnalyzeResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method Analyze not implemented")
 }
 func (UnimplementedConfigServer) mustEmbedUnimplementedConfigServer() {}
@@ -181,7 +181,7 @@ func RegisterConfigServer(s grpc.ServiceRegistrar, srv ConfigServer) {
 }
 
 func _Config_Apply_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
-	in := new(admin.ApplyRequest)
+	in := new(adminpb.ApplyRequest)
 	if err := dec(in); err != nil {
 		return nil, err
 	}
@@ -193,13 +193,13 @@ func _Config_Apply_Handler(srv interface{}, ctx context.Context, dec func(interf
 		FullMethod: Config_Apply_FullMethodName,
 	}
 	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
-		return srv.(ConfigServer).Apply(ctx, req.(*admin.ApplyRequest))
+		return srv.(ConfigServer).Apply(ctx, req.(*adminpb.ApplyRequest))
 	}
 	return interceptor(ctx, in, info, handler)
 }
 
 func _Config_Get_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
-	in := new(admin.GetRequest)
+	in := new(adminpb.GetRequest)
 	if err := dec(in); err != nil {
 		return nil, err
 	}
@@ -211,24 +211,24 @@ func _Config_Get_Handler(srv interface{}, ctx context.Context, dec func(interfac
 		FullMethod: Config_Get_FullMethodName,
 	}
 	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
-		return srv.(ConfigServer).Get(ctx, req.(*admin.GetRequest))
+		return srv.(ConfigServer).Get(ctx, req.(*adminpb.GetRequest))
 	}
 	return interceptor(ctx, in, info, handler)
 }
 
 func _Config_Watch_Handler(srv interface{}, stream grpc.ServerStream) error {
-	m := new(admin.WatchRequest)
+	m := new(adminpb.WatchRequest)
 	if err := stream.RecvMsg(m); err != nil {
 		return err
 	}
-	return srv.(ConfigServer).Watch(m, &grpc.GenericServerStream[admin.WatchRequest, admin.WatchEvent]{ServerStream: stream})
+	return srv.(ConfigServer).Watch(m, &grpc.GenericServerStream[adminpb.WatchRequest, adminpb.WatchEvent]{ServerStream: stream})
 }
 
 // This type alias is provided for backwards compatibility with existing code that references the prior non-generic stream type by name.
-type Config_WatchServer = grpc.ServerStreamingServer[admin.WatchEvent]
+type Config_WatchServer = grpc.ServerStreamingServer[adminpb.WatchEvent]
 
 func _Config_History_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
-	in := new(admin.HistoryRequest)
+	in := new(adminpb.HistoryRequest)
 	if err := dec(in); err != nil {
 		return nil, err
 	}
@@ -240,13 +240,13 @@ func _Config_History_Handler(srv interface{}, ctx context.Context, dec func(inte
 		FullMethod: Config_History_FullMethodName,
 	}
 	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
-		return srv.(ConfigServer).History(ctx, req.(*admin.HistoryRequest))
+		return srv.(ConfigServer).History(ctx, req.(*adminpb.HistoryRequest))
 	}
 	return interceptor(ctx, in, info, handler)
 }
 
 func _Config_Delete_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
-	in := new(admin.DeleteRequest)
+	in := new(adminpb.DeleteRequest)
 	if err := dec(in); err != nil {
 		return nil, err
 	}
@@ -258,13 +258,13 @@ func _Config_Delete_Handler(srv interface{}, ctx context.Context, dec func(inter
 		FullMethod: Config_Delete_FullMethodName,
 	}
 	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
-		return srv.(ConfigServer).Delete(ctx, req.(*admin.DeleteRequest))
+		return srv.(ConfigServer).Delete(ctx, req.(*adminpb.DeleteRequest))
 	}
 	return interceptor(ctx, in, info, handler)
 }
 
 func _Config_Analyze_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
-	in := new(admin.AnalyzeRequest)
+	in := new(adminpb.AnalyzeRequest)
 	if err := dec(in); err != nil {
 		return nil, err
 	}
@@ -276,7 +276,7 @@ func _Config_Analyze_Handler(srv interface{}, ctx context.Context, dec func(inte
 		FullMethod: Config_Analyze_FullMethodName,
 	}
 	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
-		return srv.(ConfigServer).Analyze(ctx, req.(*admin.AnalyzeRequest))
+		return srv.(ConfigServer).Analyze(ctx, req.(*adminpb.AnalyzeRequest))
 	}
 	return interceptor(ctx, in, info, handler)
 }
@@ -339,17 +339,17 @@ const (
 //
 // Federation founds, joins and shows a federation.
 type FederationClient interface {
-	Status(ctx context.Context, in *admin.StatusRequest, opts ...grpc.CallOption) (*admin.StatusResponse, error)
-	Init(ctx context.Context, in *admin.InitRequest, opts ...grpc.CallOption) (*admin.InitResponse, error)
-	CreateToken(ctx context.Context, in *admin.CreateTokenRequest, opts ...grpc.CallOption) (*admin.CreateTokenResponse, error)
-	ListTokens(ctx context.Context, in *admin.ListTokensRequest, opts ...grpc.CallOption) (*admin.ListTokensResponse, error)
-	RevokeToken(ctx context.Context, in *admin.RevokeTokenRequest, opts ...grpc.CallOption) (*admin.RevokeTokenResponse, error)
-	Join(ctx context.Context, in *admin.JoinRequest, opts ...grpc.CallOption) (*admin.JoinResponse, error)
-	Leave(ctx context.Context, in *admin.LeaveRequest, opts ...grpc.CallOption) (*admin.LeaveResponse, error)
-	ListClusters(ctx context.Context, in *admin.ListClustersRequest, opts ...grpc.CallOption) (*admin.ListClustersResponse, error)
-	EvictCluster(ctx context.Context, in *admin.EvictClusterRequest, opts ...grpc.CallOption) (*admin.EvictClusterResponse, error)
-	BlockCluster(ctx context.Context, in *admin.BlockClusterRequest, opts ...grpc.CallOption) (*admin.BlockClusterResponse, error)
-	GrantNamespaces(ctx context.Context, in *admin.GrantNamespacesRequest, opts ...grpc.CallOption) (*admin.GrantNamespacesResponse, error)
+	Status(ctx context.Context, in *adminpb.StatusRequest, opts ...grpc.CallOption) (*adminpb.StatusResponse, error)
+	Init(ctx context.Context, in *adminpb.InitRequest, opts ...grpc.CallOption) (*adminpb.InitResponse, error)
+	CreateToken(ctx context.Context, in *adminpb.CreateTokenRequest, opts ...grpc.CallOption) (*adminpb.CreateTokenResponse, error)
+	ListTokens(ctx context.Context, in *adminpb.ListTokensRequest, opts ...grpc.CallOption) (*adminpb.ListTokensResponse, error)
+	RevokeToken(ctx context.Context, in *adminpb.RevokeTokenRequest, opts ...grpc.CallOption) (*adminpb.RevokeTokenResponse, error)
+	Join(ctx context.Context, in *adminpb.JoinRequest, opts ...grpc.CallOption) (*adminpb.JoinResponse, error)
+	Leave(ctx context.Context, in *adminpb.LeaveRequest, opts ...grpc.CallOption) (*adminpb.LeaveResponse, error)
+	ListClusters(ctx context.Context, in *adminpb.ListClustersRequest, opts ...grpc.CallOption) (*adminpb.ListClustersResponse, error)
+	EvictCluster(ctx context.Context, in *adminpb.EvictClusterRequest, opts ...grpc.CallOption) (*adminpb.EvictClusterResponse, error)
+	BlockCluster(ctx context.Context, in *adminpb.BlockClusterRequest, opts ...grpc.CallOption) (*adminpb.BlockClusterResponse, error)
+	GrantNamespaces(ctx context.Context, in *adminpb.GrantNamespacesRequest, opts ...grpc.CallOption) (*adminpb.GrantNamespacesResponse, error)
 }
 
 type federationClient struct {
@@ -360,9 +360,9 @@ func NewFederationClient(cc grpc.ClientConnInterface) FederationClient {
 	return &federationClient{cc}
 }
 
-func (c *federationClient) Status(ctx context.Context, in *admin.StatusRequest, opts ...grpc.CallOption) (*admin.StatusResponse, error) {
+func (c *federationClient) Status(ctx context.Context, in *adminpb.StatusRequest, opts ...grpc.CallOption) (*adminpb.StatusResponse, error) {
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
-	out := new(admin.StatusResponse)
+	out := new(adminpb.StatusResponse)
 	err := c.cc.Invoke(ctx, Federation_Status_FullMethodName, in, out, cOpts...)
 	if err != nil {
 		return nil, err
@@ -370,9 +370,9 @@ func (c *federationClient) Status(ctx context.Context, in *admin.StatusRequest, 
 	return out, nil
 }
 
-func (c *federationClient) Init(ctx context.Context, in *admin.InitRequest, opts ...grpc.CallOption) (*admin.InitResponse, error) {
+func (c *federationClient) Init(ctx context.Context, in *adminpb.InitRequest, opts ...grpc.CallOption) (*adminpb.InitResponse, error) {
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
-	out := new(admin.InitResponse)
+	out := new(adminpb.InitResponse)
 	err := c.cc.Invoke(ctx, Federation_Init_FullMethodName, in, out, cOpts...)
 	if err != nil {
 		return nil, err
@@ -380,9 +380,9 @@ func (c *federationClient) Init(ctx context.Context, in *admin.InitRequest, opts
 	return out, nil
 }
 
-func (c *federationClient) CreateToken(ctx context.Context, in *admin.CreateTokenRequest, opts ...grpc.CallOption) (*admin.CreateTokenResponse, error) {
+func (c *federationClient) CreateToken(ctx context.Context, in *adminpb.CreateTokenRequest, opts ...grpc.CallOption) (*adminpb.CreateTokenResponse, error) {
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
-	out := new(admin.CreateTokenResponse)
+	out := new(adminpb.CreateTokenResponse)
 	err := c.cc.Invoke(ctx, Federation_CreateToken_FullMethodName, in, out, cOpts...)
 	if err != nil {
 		return nil, err
@@ -390,9 +390,9 @@ func (c *federationClient) CreateToken(ctx context.Context, in *admin.CreateToke
 	return out, nil
 }
 
-func (c *federationClient) ListTokens(ctx context.Context, in *admin.ListTokensRequest, opts ...grpc.CallOption) (*admin.ListTokensResponse, error) {
+func (c *federationClient) ListTokens(ctx context.Context, in *adminpb.ListTokensRequest, opts ...grpc.CallOption) (*adminpb.ListTokensResponse, error) {
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
-	out := new(admin.ListTokensResponse)
+	out := new(adminpb.ListTokensResponse)
 	err := c.cc.Invoke(ctx, Federation_ListTokens_FullMethodName, in, out, cOpts...)
 	if err != nil {
 		return nil, err
@@ -400,9 +400,9 @@ func (c *federationClient) ListTokens(ctx context.Context, in *admin.ListTokensR
 	return out, nil
 }
 
-func (c *federationClient) RevokeToken(ctx context.Context, in *admin.RevokeTokenRequest, opts ...grpc.CallOption) (*admin.RevokeTokenResponse, error) {
+func (c *federationClient) RevokeToken(ctx context.Context, in *adminpb.RevokeTokenRequest, opts ...grpc.CallOption) (*adminpb.RevokeTokenResponse, error) {
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
-	out := new(admin.RevokeTokenResponse)
+	out := new(adminpb.RevokeTokenResponse)
 	err := c.cc.Invoke(ctx, Federation_RevokeToken_FullMethodName, in, out, cOpts...)
 	if err != nil {
 		return nil, err
@@ -410,9 +410,9 @@ func (c *federationClient) RevokeToken(ctx context.Context, in *admin.RevokeToke
 	return out, nil
 }
 
-func (c *federationClient) Join(ctx context.Context, in *admin.JoinRequest, opts ...grpc.CallOption) (*admin.JoinResponse, error) {
+func (c *federationClient) Join(ctx context.Context, in *adminpb.JoinRequest, opts ...grpc.CallOption) (*adminpb.JoinResponse, error) {
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
-	out := new(admin.JoinResponse)
+	out := new(adminpb.JoinResponse)
 	err := c.cc.Invoke(ctx, Federation_Join_FullMethodName, in, out, cOpts...)
 	if err != nil {
 		return nil, err
@@ -420,9 +420,9 @@ func (c *federationClient) Join(ctx context.Context, in *admin.JoinRequest, opts
 	return out, nil
 }
 
-func (c *federationClient) Leave(ctx context.Context, in *admin.LeaveRequest, opts ...grpc.CallOption) (*admin.LeaveResponse, error) {
+func (c *federationClient) Leave(ctx context.Context, in *adminpb.LeaveRequest, opts ...grpc.CallOption) (*adminpb.LeaveResponse, error) {
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
-	out := new(admin.LeaveResponse)
+	out := new(adminpb.LeaveResponse)
 	err := c.cc.Invoke(ctx, Federation_Leave_FullMethodName, in, out, cOpts...)
 	if err != nil {
 		return nil, err
@@ -430,9 +430,9 @@ func (c *federationClient) Leave(ctx context.Context, in *admin.LeaveRequest, op
 	return out, nil
 }
 
-func (c *federationClient) ListClusters(ctx context.Context, in *admin.ListClustersRequest, opts ...grpc.CallOption) (*admin.ListClustersResponse, error) {
+func (c *federationClient) ListClusters(ctx context.Context, in *adminpb.ListClustersRequest, opts ...grpc.CallOption) (*adminpb.ListClustersResponse, error) {
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
-	out := new(admin.ListClustersResponse)
+	out := new(adminpb.ListClustersResponse)
 	err := c.cc.Invoke(ctx, Federation_ListClusters_FullMethodName, in, out, cOpts...)
 	if err != nil {
 		return nil, err
@@ -440,9 +440,9 @@ func (c *federationClient) ListClusters(ctx context.Context, in *admin.ListClust
 	return out, nil
 }
 
-func (c *federationClient) EvictCluster(ctx context.Context, in *admin.EvictClusterRequest, opts ...grpc.CallOption) (*admin.EvictClusterResponse, error) {
+func (c *federationClient) EvictCluster(ctx context.Context, in *adminpb.EvictClusterRequest, opts ...grpc.CallOption) (*adminpb.EvictClusterResponse, error) {
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
-	out := new(admin.EvictClusterResponse)
+	out := new(adminpb.EvictClusterResponse)
 	err := c.cc.Invoke(ctx, Federation_EvictCluster_FullMethodName, in, out, cOpts...)
 	if err != nil {
 		return nil, err
@@ -450,9 +450,9 @@ func (c *federationClient) EvictCluster(ctx context.Context, in *admin.EvictClus
 	return out, nil
 }
 
-func (c *federationClient) BlockCluster(ctx context.Context, in *admin.BlockClusterRequest, opts ...grpc.CallOption) (*admin.BlockClusterResponse, error) {
+func (c *federationClient) BlockCluster(ctx context.Context, in *adminpb.BlockClusterRequest, opts ...grpc.CallOption) (*adminpb.BlockClusterResponse, error) {
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
-	out := new(admin.BlockClusterResponse)
+	out := new(adminpb.BlockClusterResponse)
 	err := c.cc.Invoke(ctx, Federation_BlockCluster_FullMethodName, in, out, cOpts...)
 	if err != nil {
 		return nil, err
@@ -460,9 +460,9 @@ func (c *federationClient) BlockCluster(ctx context.Context, in *admin.BlockClus
 	return out, nil
 }
 
-func (c *federationClient) GrantNamespaces(ctx context.Context, in *admin.GrantNamespacesRequest, opts ...grpc.CallOption) (*admin.GrantNamespacesResponse, error) {
+func (c *federationClient) GrantNamespaces(ctx context.Context, in *adminpb.GrantNamespacesRequest, opts ...grpc.CallOption) (*adminpb.GrantNamespacesResponse, error) {
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
-	out := new(admin.GrantNamespacesResponse)
+	out := new(adminpb.GrantNamespacesResponse)
 	err := c.cc.Invoke(ctx, Federation_GrantNamespaces_FullMethodName, in, out, cOpts...)
 	if err != nil {
 		return nil, err
@@ -476,17 +476,17 @@ func (c *federationClient) GrantNamespaces(ctx context.Context, in *admin.GrantN
 //
 // Federation founds, joins and shows a federation.
 type FederationServer interface {
-	Status(context.Context, *admin.StatusRequest) (*admin.StatusResponse, error)
-	Init(context.Context, *admin.InitRequest) (*admin.InitResponse, error)
-	CreateToken(context.Context, *admin.CreateTokenRequest) (*admin.CreateTokenResponse, error)
-	ListTokens(context.Context, *admin.ListTokensRequest) (*admin.ListTokensResponse, error)
-	RevokeToken(context.Context, *admin.RevokeTokenRequest) (*admin.RevokeTokenResponse, error)
-	Join(context.Context, *admin.JoinRequest) (*admin.JoinResponse, error)
-	Leave(context.Context, *admin.LeaveRequest) (*admin.LeaveResponse, error)
-	ListClusters(context.Context, *admin.ListClustersRequest) (*admin.ListClustersResponse, error)
-	EvictCluster(context.Context, *admin.EvictClusterRequest) (*admin.EvictClusterResponse, error)
-	BlockCluster(context.Context, *admin.BlockClusterRequest) (*admin.BlockClusterResponse, error)
-	GrantNamespaces(context.Context, *admin.GrantNamespacesRequest) (*admin.GrantNamespacesResponse, error)
+	Status(context.Context, *adminpb.StatusRequest) (*adminpb.StatusResponse, error)
+	Init(context.Context, *adminpb.InitRequest) (*adminpb.InitResponse, error)
+	CreateToken(context.Context, *adminpb.CreateTokenRequest) (*adminpb.CreateTokenResponse, error)
+	ListTokens(context.Context, *adminpb.ListTokensRequest) (*adminpb.ListTokensResponse, error)
+	RevokeToken(context.Context, *adminpb.RevokeTokenRequest) (*adminpb.RevokeTokenResponse, error)
+	Join(context.Context, *adminpb.JoinRequest) (*adminpb.JoinResponse, error)
+	Leave(context.Context, *adminpb.LeaveRequest) (*adminpb.LeaveResponse, error)
+	ListClusters(context.Context, *adminpb.ListClustersRequest) (*adminpb.ListClustersResponse, error)
+	EvictCluster(context.Context, *adminpb.EvictClusterRequest) (*adminpb.EvictClusterResponse, error)
+	BlockCluster(context.Context, *adminpb.BlockClusterRequest) (*adminpb.BlockClusterResponse, error)
+	GrantNamespaces(context.Context, *adminpb.GrantNamespacesRequest) (*adminpb.GrantNamespacesResponse, error)
 	mustEmbedUnimplementedFederationServer()
 }
 
@@ -497,37 +497,37 @@ type FederationServer interface {
 // pointer dereference when methods are called.
 type UnimplementedFederationServer struct{}
 
-func (UnimplementedFederationServer) Status(context.Context, *admin.StatusRequest) (*admin.StatusResponse, error) {
+func (UnimplementedFederationServer) Status(context.Context, *adminpb.StatusRequest) (*adminpb.StatusResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method Status not implemented")
 }
-func (UnimplementedFederationServer) Init(context.Context, *admin.InitRequest) (*admin.InitResponse, error) {
+func (UnimplementedFederationServer) Init(context.Context, *adminpb.InitRequest) (*adminpb.InitResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method Init not implemented")
 }
-func (UnimplementedFederationServer) CreateToken(context.Context, *admin.CreateTokenRequest) (*admin.CreateTokenResponse, error) {
+func (UnimplementedFederationServer) CreateToken(context.Context, *adminpb.CreateTokenRequest) (*adminpb.CreateTokenResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method CreateToken not implemented")
 }
-func (UnimplementedFederationServer) ListTokens(context.Context, *admin.ListTokensRequest) (*admin.ListTokensResponse, error) {
+func (UnimplementedFederationServer) ListTokens(context.Context, *adminpb.ListTokensRequest) (*adminpb.ListTokensResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method ListTokens not implemented")
 }
-func (UnimplementedFederationServer) RevokeToken(context.Context, *admin.RevokeTokenRequest) (*admin.RevokeTokenResponse, error) {
+func (UnimplementedFederationServer) RevokeToken(context.Context, *adminpb.RevokeTokenRequest) (*adminpb.RevokeTokenResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method RevokeToken not implemented")
 }
-func (UnimplementedFederationServer) Join(context.Context, *admin.JoinRequest) (*admin.JoinResponse, error) {
+func (UnimplementedFederationServer) Join(context.Context, *adminpb.JoinRequest) (*adminpb.JoinResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method Join not implemented")
 }
-func (UnimplementedFederationServer) Leave(context.Context, *admin.LeaveRequest) (*admin.LeaveResponse, error) {
+func (UnimplementedFederationServer) Leave(context.Context, *adminpb.LeaveRequest) (*adminpb.LeaveResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method Leave not implemented")
 }
-func (UnimplementedFederationServer) ListClusters(context.Context, *admin.ListClustersRequest) (*admin.ListClustersResponse, error) {
+func (UnimplementedFederationServer) ListClusters(context.Context, *adminpb.ListClustersRequest) (*adminpb.ListClustersResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method ListClusters not implemented")
 }
-func (UnimplementedFederationServer) EvictCluster(context.Context, *admin.EvictClusterRequest) (*admin.EvictClusterResponse, error) {
+func (UnimplementedFederationServer) EvictCluster(context.Context, *adminpb.EvictClusterRequest) (*adminpb.EvictClusterResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method EvictCluster not implemented")
 }
-func (UnimplementedFederationServer) BlockCluster(context.Context, *admin.BlockClusterRequest) (*admin.BlockClusterResponse, error) {
+func (UnimplementedFederationServer) BlockCluster(context.Context, *adminpb.BlockClusterRequest) (*adminpb.BlockClusterResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method BlockCluster not implemented")
 }
-func (UnimplementedFederationServer) GrantNamespaces(context.Context, *admin.GrantNamespacesRequest) (*admin.GrantNamespacesResponse, error) {
+func (UnimplementedFederationServer) GrantNamespaces(context.Context, *adminpb.GrantNamespacesRequest) (*adminpb.GrantNamespacesResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method GrantNamespaces not implemented")
 }
 func (UnimplementedFederationServer) mustEmbedUnimplementedFederationServer() {}
@@ -552,7 +552,7 @@ func RegisterFederationServer(s grpc.ServiceRegistrar, srv FederationServer) {
 }
 
 func _Federation_Status_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
-	in := new(admin.StatusRequest)
+	in := new(adminpb.StatusRequest)
 	if err := dec(in); err != nil {
 		return nil, err
 	}
@@ -564,13 +564,13 @@ func _Federation_Status_Handler(srv interface{}, ctx context.Context, dec func(i
 		FullMethod: Federation_Status_FullMethodName,
 	}
 	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
-		return srv.(FederationServer).Status(ctx, req.(*admin.StatusRequest))
+		return srv.(FederationServer).Status(ctx, req.(*adminpb.StatusRequest))
 	}
 	return interceptor(ctx, in, info, handler)
 }
 
 func _Federation_Init_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
-	in := new(admin.InitRequest)
+	in := new(adminpb.InitRequest)
 	if err := dec(in); err != nil {
 		return nil, err
 	}
@@ -582,13 +582,13 @@ func _Federation_Init_Handler(srv interface{}, ctx context.Context, dec func(int
 		FullMethod: Federation_Init_FullMethodName,
 	}
 	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
-		return srv.(FederationServer).Init(ctx, req.(*admin.InitRequest))
+		return srv.(FederationServer).Init(ctx, req.(*adminpb.InitRequest))
 	}
 	return interceptor(ctx, in, info, handler)
 }
 
 func _Federation_CreateToken_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
-	in := new(admin.CreateTokenRequest)
+	in := new(adminpb.CreateTokenRequest)
 	if err := dec(in); err != nil {
 		return nil, err
 	}
@@ -600,13 +600,13 @@ func _Federation_CreateToken_Handler(srv interface{}, ctx context.Context, dec f
 		FullMethod: Federation_CreateToken_FullMethodName,
 	}
 	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
-		return srv.(FederationServer).CreateToken(ctx, req.(*admin.CreateTokenRequest))
+		return srv.(FederationServer).CreateToken(ctx, req.(*adminpb.CreateTokenRequest))
 	}
 	return interceptor(ctx, in, info, handler)
 }
 
 func _Federation_ListTokens_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
-	in := new(admin.ListTokensRequest)
+	in := new(adminpb.ListTokensRequest)
 	if err := dec(in); err != nil {
 		return nil, err
 	}
@@ -618,13 +618,13 @@ func _Federation_ListTokens_Handler(srv interface{}, ctx context.Context, dec fu
 		FullMethod: Federation_ListTokens_FullMethodName,
 	}
 	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
-		return srv.(FederationServer).ListTokens(ctx, req.(*admin.ListTokensRequest))
+		return srv.(FederationServer).ListTokens(ctx, req.(*adminpb.ListTokensRequest))
 	}
 	return interceptor(ctx, in, info, handler)
 }
 
 func _Federation_RevokeToken_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
-	in := new(admin.RevokeTokenRequest)
+	in := new(adminpb.RevokeTokenRequest)
 	if err := dec(in); err != nil {
 		return nil, err
 	}
@@ -636,13 +636,13 @@ func _Federation_RevokeToken_Handler(srv interface{}, ctx context.Context, dec f
 		FullMethod: Federation_RevokeToken_FullMethodName,
 	}
 	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
-		return srv.(FederationServer).RevokeToken(ctx, req.(*admin.RevokeTokenRequest))
+		return srv.(FederationServer).RevokeToken(ctx, req.(*adminpb.RevokeTokenRequest))
 	}
 	return interceptor(ctx, in, info, handler)
 }
 
 func _Federation_Join_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
-	in := new(admin.JoinRequest)
+	in := new(adminpb.JoinRequest)
 	if err := dec(in); err != nil {
 		return nil, err
 	}
@@ -654,13 +654,13 @@ func _Federation_Join_Handler(srv interface{}, ctx context.Context, dec func(int
 		FullMethod: Federation_Join_FullMethodName,
 	}
 	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
-		return srv.(FederationServer).Join(ctx, req.(*admin.JoinRequest))
+		return srv.(FederationServer).Join(ctx, req.(*adminpb.JoinRequest))
 	}
 	return interceptor(ctx, in, info, handler)
 }
 
 func _Federation_Leave_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
-	in := new(admin.LeaveRequest)
+	in := new(adminpb.LeaveRequest)
 	if err := dec(in); err != nil {
 		return nil, err
 	}
@@ -672,13 +672,13 @@ func _Federation_Leave_Handler(srv interface{}, ctx context.Context, dec func(in
 		FullMethod: Federation_Leave_FullMethodName,
 	}
 	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
-		return srv.(FederationServer).Leave(ctx, req.(*admin.LeaveRequest))
+		return srv.(FederationServer).Leave(ctx, req.(*adminpb.LeaveRequest))
 	}
 	return interceptor(ctx, in, info, handler)
 }
 
 func _Federation_ListClusters_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
-	in := new(admin.ListClustersRequest)
+	in := new(adminpb.ListClustersRequest)
 	if err := dec(in); err != nil {
 		return nil, err
 	}
@@ -690,13 +690,13 @@ func _Federation_ListClusters_Handler(srv interface{}, ctx context.Context, dec 
 		FullMethod: Federation_ListClusters_FullMethodName,
 	}
 	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
-		return srv.(FederationServer).ListClusters(ctx, req.(*admin.ListClustersRequest))
+		return srv.(FederationServer).ListClusters(ctx, req.(*adminpb.ListClustersRequest))
 	}
 	return interceptor(ctx, in, info, handler)
 }
 
 func _Federation_EvictCluster_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
-	in := new(admin.EvictClusterRequest)
+	in := new(adminpb.EvictClusterRequest)
 	if err := dec(in); err != nil {
 		return nil, err
 	}
@@ -708,13 +708,13 @@ func _Federation_EvictCluster_Handler(srv interface{}, ctx context.Context, dec 
 		FullMethod: Federation_EvictCluster_FullMethodName,
 	}
 	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
-		return srv.(FederationServer).EvictCluster(ctx, req.(*admin.EvictClusterRequest))
+		return srv.(FederationServer).EvictCluster(ctx, req.(*adminpb.EvictClusterRequest))
 	}
 	return interceptor(ctx, in, info, handler)
 }
 
 func _Federation_BlockCluster_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
-	in := new(admin.BlockClusterRequest)
+	in := new(adminpb.BlockClusterRequest)
 	if err := dec(in); err != nil {
 		return nil, err
 	}
@@ -726,13 +726,13 @@ func _Federation_BlockCluster_Handler(srv interface{}, ctx context.Context, dec 
 		FullMethod: Federation_BlockCluster_FullMethodName,
 	}
 	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
-		return srv.(FederationServer).BlockCluster(ctx, req.(*admin.BlockClusterRequest))
+		return srv.(FederationServer).BlockCluster(ctx, req.(*adminpb.BlockClusterRequest))
 	}
 	return interceptor(ctx, in, info, handler)
 }
 
 func _Federation_GrantNamespaces_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
-	in := new(admin.GrantNamespacesRequest)
+	in := new(adminpb.GrantNamespacesRequest)
 	if err := dec(in); err != nil {
 		return nil, err
 	}
@@ -744,7 +744,7 @@ func _Federation_GrantNamespaces_Handler(srv interface{}, ctx context.Context, d
 		FullMethod: Federation_GrantNamespaces_FullMethodName,
 	}
 	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
-		return srv.(FederationServer).GrantNamespaces(ctx, req.(*admin.GrantNamespacesRequest))
+		return srv.(FederationServer).GrantNamespaces(ctx, req.(*adminpb.GrantNamespacesRequest))
 	}
 	return interceptor(ctx, in, info, handler)
 }
@@ -836,28 +836,28 @@ const (
 //
 // Mesh shows services, proxies and calls, says what becomes of one, and registers workloads.
 type MeshClient interface {
-	ListServices(ctx context.Context, in *admin.ListServicesRequest, opts ...grpc.CallOption) (*admin.ListServicesResponse, error)
-	ListRoutes(ctx context.Context, in *admin.ListRoutesRequest, opts ...grpc.CallOption) (*admin.ListRoutesResponse, error)
-	ExportService(ctx context.Context, in *admin.ExportServiceRequest, opts ...grpc.CallOption) (*admin.ExportServiceResponse, error)
-	ProxyStatus(ctx context.Context, in *admin.ProxyStatusRequest, opts ...grpc.CallOption) (*admin.ProxyStatusResponse, error)
-	InspectProxy(ctx context.Context, in *admin.InspectProxyRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[admin.InspectProxyPart], error)
-	Explain(ctx context.Context, in *admin.ExplainRequest, opts ...grpc.CallOption) (*admin.ExplainResponse, error)
-	Authorize(ctx context.Context, in *admin.AuthorizeRequest, opts ...grpc.CallOption) (*admin.AuthorizeResponse, error)
-	Forecast(ctx context.Context, in *admin.ForecastRequest, opts ...grpc.CallOption) (*admin.ForecastResponse, error)
-	ListShares(ctx context.Context, in *admin.ListSharesRequest, opts ...grpc.CallOption) (*admin.ListSharesResponse, error)
-	Stat(ctx context.Context, in *admin.StatRequest, opts ...grpc.CallOption) (*admin.StatResponse, error)
-	Edges(ctx context.Context, in *admin.EdgesRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[admin.EdgesResponse], error)
-	ListTraces(ctx context.Context, in *admin.ListTracesRequest, opts ...grpc.CallOption) (*admin.ListTracesResponse, error)
-	GetTrace(ctx context.Context, in *admin.GetTraceRequest, opts ...grpc.CallOption) (*admin.GetTraceResponse, error)
-	Tap(ctx context.Context, in *admin.TapRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[admin.TapResponse], error)
-	Query(ctx context.Context, in *admin.QueryRequest, opts ...grpc.CallOption) (*admin.QueryResponse, error)
-	ListMetrics(ctx context.Context, in *admin.ListMetricsRequest, opts ...grpc.CallOption) (*admin.ListMetricsResponse, error)
-	Events(ctx context.Context, in *admin.EventsRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[admin.Event], error)
-	Check(ctx context.Context, in *admin.CheckRequest, opts ...grpc.CallOption) (*admin.CheckResponse, error)
-	Past(ctx context.Context, in *admin.PastRequest, opts ...grpc.CallOption) (*admin.PastResponse, error)
-	Compare(ctx context.Context, in *admin.CompareRequest, opts ...grpc.CallOption) (*admin.CompareResponse, error)
-	RegisterWorkload(ctx context.Context, in *admin.RegisterWorkloadRequest, opts ...grpc.CallOption) (*admin.RegisterWorkloadResponse, error)
-	DeregisterWorkload(ctx context.Context, in *admin.DeregisterWorkloadRequest, opts ...grpc.CallOption) (*admin.DeregisterWorkloadResponse, error)
+	ListServices(ctx context.Context, in *adminpb.ListServicesRequest, opts ...grpc.CallOption) (*adminpb.ListServicesResponse, error)
+	ListRoutes(ctx context.Context, in *adminpb.ListRoutesRequest, opts ...grpc.CallOption) (*adminpb.ListRoutesResponse, error)
+	ExportService(ctx context.Context, in *adminpb.ExportServiceRequest, opts ...grpc.CallOption) (*adminpb.ExportServiceResponse, error)
+	ProxyStatus(ctx context.Context, in *adminpb.ProxyStatusRequest, opts ...grpc.CallOption) (*adminpb.ProxyStatusResponse, error)
+	InspectProxy(ctx context.Context, in *adminpb.InspectProxyRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[adminpb.InspectProxyPart], error)
+	Explain(ctx context.Context, in *adminpb.ExplainRequest, opts ...grpc.CallOption) (*adminpb.ExplainResponse, error)
+	Authorize(ctx context.Context, in *adminpb.AuthorizeRequest, opts ...grpc.CallOption) (*adminpb.AuthorizeResponse, error)
+	Forecast(ctx context.Context, in *adminpb.ForecastRequest, opts ...grpc.CallOption) (*adminpb.ForecastResponse, error)
+	ListShares(ctx context.Context, in *adminpb.ListSharesRequest, opts ...grpc.CallOption) (*adminpb.ListSharesResponse, error)
+	Stat(ctx context.Context, in *adminpb.StatRequest, opts ...grpc.CallOption) (*adminpb.StatResponse, error)
+	Edges(ctx context.Context, in *adminpb.EdgesRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[adminpb.EdgesResponse], error)
+	ListTraces(ctx context.Context, in *adminpb.ListTracesRequest, opts ...grpc.CallOption) (*adminpb.ListTracesResponse, error)
+	GetTrace(ctx context.Context, in *adminpb.GetTraceRequest, opts ...grpc.CallOption) (*adminpb.GetTraceResponse, error)
+	Tap(ctx context.Context, in *adminpb.TapRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[adminpb.TapResponse], error)
+	Query(ctx context.Context, in *adminpb.QueryRequest, opts ...grpc.CallOption) (*adminpb.QueryResponse, error)
+	ListMetrics(ctx context.Context, in *adminpb.ListMetricsRequest, opts ...grpc.CallOption) (*adminpb.ListMetricsResponse, error)
+	Events(ctx context.Context, in *adminpb.EventsRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[adminpb.Event], error)
+	Check(ctx context.Context, in *adminpb.CheckRequest, opts ...grpc.CallOption) (*adminpb.CheckResponse, error)
+	Past(ctx context.Context, in *adminpb.PastRequest, opts ...grpc.CallOption) (*adminpb.PastResponse, error)
+	Compare(ctx context.Context, in *adminpb.CompareRequest, opts ...grpc.CallOption) (*adminpb.CompareResponse, error)
+	RegisterWorkload(ctx context.Context, in *adminpb.RegisterWorkloadRequest, opts ...grpc.CallOption) (*adminpb.RegisterWorkloadResponse, error)
+	DeregisterWorkload(ctx context.Context, in *adminpb.DeregisterWorkloadRequest, opts ...grpc.CallOption) (*adminpb.DeregisterWorkloadResponse, error)
 }
 
 type meshClient struct {
@@ -868,9 +868,9 @@ func NewMeshClient(cc grpc.ClientConnInterface) MeshClient {
 	return &meshClient{cc}
 }
 
-func (c *meshClient) ListServices(ctx context.Context, in *admin.ListServicesRequest, opts ...grpc.CallOption) (*admin.ListServicesResponse, error) {
+func (c *meshClient) ListServices(ctx context.Context, in *adminpb.ListServicesRequest, opts ...grpc.CallOption) (*adminpb.ListServicesResponse, error) {
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
-	out := new(admin.ListServicesResponse)
+	out := new(adminpb.ListServicesResponse)
 	err := c.cc.Invoke(ctx, Mesh_ListServices_FullMethodName, in, out, cOpts...)
 	if err != nil {
 		return nil, err
@@ -878,9 +878,9 @@ func (c *meshClient) ListServices(ctx context.Context, in *admin.ListServicesReq
 	return out, nil
 }
 
-func (c *meshClient) ListRoutes(ctx context.Context, in *admin.ListRoutesRequest, opts ...grpc.CallOption) (*admin.ListRoutesResponse, error) {
+func (c *meshClient) ListRoutes(ctx context.Context, in *adminpb.ListRoutesRequest, opts ...grpc.CallOption) (*adminpb.ListRoutesResponse, error) {
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
-	out := new(admin.ListRoutesResponse)
+	out := new(adminpb.ListRoutesResponse)
 	err := c.cc.Invoke(ctx, Mesh_ListRoutes_FullMethodName, in, out, cOpts...)
 	if err != nil {
 		return nil, err
@@ -888,9 +888,9 @@ func (c *meshClient) ListRoutes(ctx context.Context, in *admin.ListRoutesRequest
 	return out, nil
 }
 
-func (c *meshClient) ExportService(ctx context.Context, in *admin.ExportServiceRequest, opts ...grpc.CallOption) (*admin.ExportServiceResponse, error) {
+func (c *meshClient) ExportService(ctx context.Context, in *adminpb.ExportServiceRequest, opts ...grpc.CallOption) (*adminpb.ExportServiceResponse, error) {
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
-	out := new(admin.ExportServiceResponse)
+	out := new(adminpb.ExportServiceResponse)
 	err := c.cc.Invoke(ctx, Mesh_ExportService_FullMethodName, in, out, cOpts...)
 	if err != nil {
 		return nil, err
@@ -898,9 +898,9 @@ func (c *meshClient) ExportService(ctx context.Context, in *admin.ExportServiceR
 	return out, nil
 }
 
-func (c *meshClient) ProxyStatus(ctx context.Context, in *admin.ProxyStatusRequest, opts ...grpc.CallOption) (*admin.ProxyStatusResponse, error) {
+func (c *meshClient) ProxyStatus(ctx context.Context, in *adminpb.ProxyStatusRequest, opts ...grpc.CallOption) (*adminpb.ProxyStatusResponse, error) {
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
-	out := new(admin.ProxyStatusResponse)
+	out := new(adminpb.ProxyStatusResponse)
 	err := c.cc.Invoke(ctx, Mesh_ProxyStatus_FullMethodName, in, out, cOpts...)
 	if err != nil {
 		return nil, err
@@ -908,13 +908,13 @@ func (c *meshClient) ProxyStatus(ctx context.Context, in *admin.ProxyStatusReque
 	return out, nil
 }
 
-func (c *meshClient) InspectProxy(ctx context.Context, in *admin.InspectProxyRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[admin.InspectProxyPart], error) {
+func (c *meshClient) InspectProxy(ctx context.Context, in *adminpb.InspectProxyRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[adminpb.InspectProxyPart], error) {
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
 	stream, err := c.cc.NewStream(ctx, &Mesh_ServiceDesc.Streams[0], Mesh_InspectProxy_FullMethodName, cOpts...)
 	if err != nil {
 		return nil, err
 	}
-	x := &grpc.GenericClientStream[admin.InspectProxyRequest, admin.InspectProxyPart]{ClientStream: stream}
+	x := &grpc.GenericClientStream[adminpb.InspectProxyRequest, adminpb.InspectProxyPart]{ClientStream: stream}
 	if err := x.ClientStream.SendMsg(in); err != nil {
 		return nil, err
 	}
@@ -925,11 +925,11 @@ func (c *meshClient) InspectProxy(ctx context.Context, in *admin.InspectProxyReq
 }
 
 // This type alias is provided for backwards compatibility with existing code that references the prior non-generic stream type by name.
-type Mesh_InspectProxyClient = grpc.ServerStreamingClient[admin.InspectProxyPart]
+type Mesh_InspectProxyClient = grpc.ServerStreamingClient[adminpb.InspectProxyPart]
 
-func (c *meshClient) Explain(ctx context.Context, in *admin.ExplainRequest, opts ...grpc.CallOption) (*admin.ExplainResponse, error) {
+func (c *meshClient) Explain(ctx context.Context, in *adminpb.ExplainRequest, opts ...grpc.CallOption) (*adminpb.ExplainResponse, error) {
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
-	out := new(admin.ExplainResponse)
+	out := new(adminpb.ExplainResponse)
 	err := c.cc.Invoke(ctx, Mesh_Explain_FullMethodName, in, out, cOpts...)
 	if err != nil {
 		return nil, err
@@ -937,9 +937,9 @@ func (c *meshClient) Explain(ctx context.Context, in *admin.ExplainRequest, opts
 	return out, nil
 }
 
-func (c *meshClient) Authorize(ctx context.Context, in *admin.AuthorizeRequest, opts ...grpc.CallOption) (*admin.AuthorizeResponse, error) {
+func (c *meshClient) Authorize(ctx context.Context, in *adminpb.AuthorizeRequest, opts ...grpc.CallOption) (*adminpb.AuthorizeResponse, error) {
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
-	out := new(admin.AuthorizeResponse)
+	out := new(adminpb.AuthorizeResponse)
 	err := c.cc.Invoke(ctx, Mesh_Authorize_FullMethodName, in, out, cOpts...)
 	if err != nil {
 		return nil, err
@@ -947,9 +947,9 @@ func (c *meshClient) Authorize(ctx context.Context, in *admin.AuthorizeRequest, 
 	return out, nil
 }
 
-func (c *meshClient) Forecast(ctx context.Context, in *admin.ForecastRequest, opts ...grpc.CallOption) (*admin.ForecastResponse, error) {
+func (c *meshClient) Forecast(ctx context.Context, in *adminpb.ForecastRequest, opts ...grpc.CallOption) (*adminpb.ForecastResponse, error) {
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
-	out := new(admin.ForecastResponse)
+	out := new(adminpb.ForecastResponse)
 	err := c.cc.Invoke(ctx, Mesh_Forecast_FullMethodName, in, out, cOpts...)
 	if err != nil {
 		return nil, err
@@ -957,9 +957,9 @@ func (c *meshClient) Forecast(ctx context.Context, in *admin.ForecastRequest, op
 	return out, nil
 }
 
-func (c *meshClient) ListShares(ctx context.Context, in *admin.ListSharesRequest, opts ...grpc.CallOption) (*admin.ListSharesResponse, error) {
+func (c *meshClient) ListShares(ctx context.Context, in *adminpb.ListSharesRequest, opts ...grpc.CallOption) (*adminpb.ListSharesResponse, error) {
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
-	out := new(admin.ListSharesResponse)
+	out := new(adminpb.ListSharesResponse)
 	err := c.cc.Invoke(ctx, Mesh_ListShares_FullMethodName, in, out, cOpts...)
 	if err != nil {
 		return nil, err
@@ -967,9 +967,9 @@ func (c *meshClient) ListShares(ctx context.Context, in *admin.ListSharesRequest
 	return out, nil
 }
 
-func (c *meshClient) Stat(ctx context.Context, in *admin.StatRequest, opts ...grpc.CallOption) (*admin.StatResponse, error) {
+func (c *meshClient) Stat(ctx context.Context, in *adminpb.StatRequest, opts ...grpc.CallOption) (*adminpb.StatResponse, error) {
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
-	out := new(admin.StatResponse)
+	out := new(adminpb.StatResponse)
 	err := c.cc.Invoke(ctx, Mesh_Stat_FullMethodName, in, out, cOpts...)
 	if err != nil {
 		return nil, err
@@ -977,13 +977,13 @@ func (c *meshClient) Stat(ctx context.Context, in *admin.StatRequest, opts ...gr
 	return out, nil
 }
 
-func (c *meshClient) Edges(ctx context.Context, in *admin.EdgesRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[admin.EdgesResponse], error) {
+func (c *meshClient) Edges(ctx context.Context, in *adminpb.EdgesRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[adminpb.EdgesResponse], error) {
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
 	stream, err := c.cc.NewStream(ctx, &Mesh_ServiceDesc.Streams[1], Mesh_Edges_FullMethodName, cOpts...)
 	if err != nil {
 		return nil, err
 	}
-	x := &grpc.GenericClientStream[admin.EdgesRequest, admin.EdgesResponse]{ClientStream: stream}
+	x := &grpc.GenericClientStream[adminpb.EdgesRequest, adminpb.EdgesResponse]{ClientStream: stream}
 	if err := x.ClientStream.SendMsg(in); err != nil {
 		return nil, err
 	}
@@ -994,11 +994,11 @@ func (c *meshClient) Edges(ctx context.Context, in *admin.EdgesRequest, opts ...
 }
 
 // This type alias is provided for backwards compatibility with existing code that references the prior non-generic stream type by name.
-type Mesh_EdgesClient = grpc.ServerStreamingClient[admin.EdgesResponse]
+type Mesh_EdgesClient = grpc.ServerStreamingClient[adminpb.EdgesResponse]
 
-func (c *meshClient) ListTraces(ctx context.Context, in *admin.ListTracesRequest, opts ...grpc.CallOption) (*admin.ListTracesResponse, error) {
+func (c *meshClient) ListTraces(ctx context.Context, in *adminpb.ListTracesRequest, opts ...grpc.CallOption) (*adminpb.ListTracesResponse, error) {
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
-	out := new(admin.ListTracesResponse)
+	out := new(adminpb.ListTracesResponse)
 	err := c.cc.Invoke(ctx, Mesh_ListTraces_FullMethodName, in, out, cOpts...)
 	if err != nil {
 		return nil, err
@@ -1006,9 +1006,9 @@ func (c *meshClient) ListTraces(ctx context.Context, in *admin.ListTracesRequest
 	return out, nil
 }
 
-func (c *meshClient) GetTrace(ctx context.Context, in *admin.GetTraceRequest, opts ...grpc.CallOption) (*admin.GetTraceResponse, error) {
+func (c *meshClient) GetTrace(ctx context.Context, in *adminpb.GetTraceRequest, opts ...grpc.CallOption) (*adminpb.GetTraceResponse, error) {
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
-	out := new(admin.GetTraceResponse)
+	out := new(adminpb.GetTraceResponse)
 	err := c.cc.Invoke(ctx, Mesh_GetTrace_FullMethodName, in, out, cOpts...)
 	if err != nil {
 		return nil, err
@@ -1016,13 +1016,13 @@ func (c *meshClient) GetTrace(ctx context.Context, in *admin.GetTraceRequest, op
 	return out, nil
 }
 
-func (c *meshClient) Tap(ctx context.Context, in *admin.TapRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[admin.TapResponse], error) {
+func (c *meshClient) Tap(ctx context.Context, in *adminpb.TapRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[adminpb.TapResponse], error) {
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
 	stream, err := c.cc.NewStream(ctx, &Mesh_ServiceDesc.Streams[2], Mesh_Tap_FullMethodName, cOpts...)
 	if err != nil {
 		return nil, err
 	}
-	x := &grpc.GenericClientStream[admin.TapRequest, admin.TapResponse]{ClientStream: stream}
+	x := &grpc.GenericClientStream[adminpb.TapRequest, adminpb.TapResponse]{ClientStream: stream}
 	if err := x.ClientStream.SendMsg(in); err != nil {
 		return nil, err
 	}
@@ -1033,11 +1033,11 @@ func (c *meshClient) Tap(ctx context.Context, in *admin.TapRequest, opts ...grpc
 }
 
 // This type alias is provided for backwards compatibility with existing code that references the prior non-generic stream type by name.
-type Mesh_TapClient = grpc.ServerStreamingClient[admin.TapResponse]
+type Mesh_TapClient = grpc.ServerStreamingClient[adminpb.TapResponse]
 
-func (c *meshClient) Query(ctx context.Context, in *admin.QueryRequest, opts ...grpc.CallOption) (*admin.QueryResponse, error) {
+func (c *meshClient) Query(ctx context.Context, in *adminpb.QueryRequest, opts ...grpc.CallOption) (*adminpb.QueryResponse, error) {
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
-	out := new(admin.QueryResponse)
+	out := new(adminpb.QueryResponse)
 	err := c.cc.Invoke(ctx, Mesh_Query_FullMethodName, in, out, cOpts...)
 	if err != nil {
 		return nil, err
@@ -1045,9 +1045,9 @@ func (c *meshClient) Query(ctx context.Context, in *admin.QueryRequest, opts ...
 	return out, nil
 }
 
-func (c *meshClient) ListMetrics(ctx context.Context, in *admin.ListMetricsRequest, opts ...grpc.CallOption) (*admin.ListMetricsResponse, error) {
+func (c *meshClient) ListMetrics(ctx context.Context, in *adminpb.ListMetricsRequest, opts ...grpc.CallOption) (*adminpb.ListMetricsResponse, error) {
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
-	out := new(admin.ListMetricsResponse)
+	out := new(adminpb.ListMetricsResponse)
 	err := c.cc.Invoke(ctx, Mesh_ListMetrics_FullMethodName, in, out, cOpts...)
 	if err != nil {
 		return nil, err
@@ -1055,13 +1055,13 @@ func (c *meshClient) ListMetrics(ctx context.Context, in *admin.ListMetricsReque
 	return out, nil
 }
 
-func (c *meshClient) Events(ctx context.Context, in *admin.EventsRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[admin.Event], error) {
+func (c *meshClient) Events(ctx context.Context, in *adminpb.EventsRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[adminpb.Event], error) {
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
 	stream, err := c.cc.NewStream(ctx, &Mesh_ServiceDesc.Streams[3], Mesh_Events_FullMethodName, cOpts...)
 	if err != nil {
 		return nil, err
 	}
-	x := &grpc.GenericClientStream[admin.EventsRequest, admin.Event]{ClientStream: stream}
+	x := &grpc.GenericClientStream[adminpb.EventsRequest, adminpb.Event]{ClientStream: stream}
 	if err := x.ClientStream.SendMsg(in); err != nil {
 		return nil, err
 	}
@@ -1072,11 +1072,11 @@ func (c *meshClient) Events(ctx context.Context, in *admin.EventsRequest, opts .
 }
 
 // This type alias is provided for backwards compatibility with existing code that references the prior non-generic stream type by name.
-type Mesh_EventsClient = grpc.ServerStreamingClient[admin.Event]
+type Mesh_EventsClient = grpc.ServerStreamingClient[adminpb.Event]
 
-func (c *meshClient) Check(ctx context.Context, in *admin.CheckRequest, opts ...grpc.CallOption) (*admin.CheckResponse, error) {
+func (c *meshClient) Check(ctx context.Context, in *adminpb.CheckRequest, opts ...grpc.CallOption) (*adminpb.CheckResponse, error) {
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
-	out := new(admin.CheckResponse)
+	out := new(adminpb.CheckResponse)
 	err := c.cc.Invoke(ctx, Mesh_Check_FullMethodName, in, out, cOpts...)
 	if err != nil {
 		return nil, err
@@ -1084,9 +1084,9 @@ func (c *meshClient) Check(ctx context.Context, in *admin.CheckRequest, opts ...
 	return out, nil
 }
 
-func (c *meshClient) Past(ctx context.Context, in *admin.PastRequest, opts ...grpc.CallOption) (*admin.PastResponse, error) {
+func (c *meshClient) Past(ctx context.Context, in *adminpb.PastRequest, opts ...grpc.CallOption) (*adminpb.PastResponse, error) {
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
-	out := new(admin.PastResponse)
+	out := new(adminpb.PastResponse)
 	err := c.cc.Invoke(ctx, Mesh_Past_FullMethodName, in, out, cOpts...)
 	if err != nil {
 		return nil, err
@@ -1094,9 +1094,9 @@ func (c *meshClient) Past(ctx context.Context, in *admin.PastRequest, opts ...gr
 	return out, nil
 }
 
-func (c *meshClient) Compare(ctx context.Context, in *admin.CompareRequest, opts ...grpc.CallOption) (*admin.CompareResponse, error) {
+func (c *meshClient) Compare(ctx context.Context, in *adminpb.CompareRequest, opts ...grpc.CallOption) (*adminpb.CompareResponse, error) {
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
-	out := new(admin.CompareResponse)
+	out := new(adminpb.CompareResponse)
 	err := c.cc.Invoke(ctx, Mesh_Compare_FullMethodName, in, out, cOpts...)
 	if err != nil {
 		return nil, err
@@ -1104,9 +1104,9 @@ func (c *meshClient) Compare(ctx context.Context, in *admin.CompareRequest, opts
 	return out, nil
 }
 
-func (c *meshClient) RegisterWorkload(ctx context.Context, in *admin.RegisterWorkloadRequest, opts ...grpc.CallOption) (*admin.RegisterWorkloadResponse, error) {
+func (c *meshClient) RegisterWorkload(ctx context.Context, in *adminpb.RegisterWorkloadRequest, opts ...grpc.CallOption) (*adminpb.RegisterWorkloadResponse, error) {
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
-	out := new(admin.RegisterWorkloadResponse)
+	out := new(adminpb.RegisterWorkloadResponse)
 	err := c.cc.Invoke(ctx, Mesh_RegisterWorkload_FullMethodName, in, out, cOpts...)
 	if err != nil {
 		return nil, err
@@ -1114,9 +1114,9 @@ func (c *meshClient) RegisterWorkload(ctx context.Context, in *admin.RegisterWor
 	return out, nil
 }
 
-func (c *meshClient) DeregisterWorkload(ctx context.Context, in *admin.DeregisterWorkloadRequest, opts ...grpc.CallOption) (*admin.DeregisterWorkloadResponse, error) {
+func (c *meshClient) DeregisterWorkload(ctx context.Context, in *adminpb.DeregisterWorkloadRequest, opts ...grpc.CallOption) (*adminpb.DeregisterWorkloadResponse, error) {
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
-	out := new(admin.DeregisterWorkloadResponse)
+	out := new(adminpb.DeregisterWorkloadResponse)
 	err := c.cc.Invoke(ctx, Mesh_DeregisterWorkload_FullMethodName, in, out, cOpts...)
 	if err != nil {
 		return nil, err
@@ -1130,28 +1130,28 @@ func (c *meshClient) DeregisterWorkload(ctx context.Context, in *admin.Deregiste
 //
 // Mesh shows services, proxies and calls, says what becomes of one, and registers workloads.
 type MeshServer interface {
-	ListServices(context.Context, *admin.ListServicesRequest) (*admin.ListServicesResponse, error)
-	ListRoutes(context.Context, *admin.ListRoutesRequest) (*admin.ListRoutesResponse, error)
-	ExportService(context.Context, *admin.ExportServiceRequest) (*admin.ExportServiceResponse, error)
-	ProxyStatus(context.Context, *admin.ProxyStatusRequest) (*admin.ProxyStatusResponse, error)
-	InspectProxy(*admin.InspectProxyRequest, grpc.ServerStreamingServer[admin.InspectProxyPart]) error
-	Explain(context.Context, *admin.ExplainRequest) (*admin.ExplainResponse, error)
-	Authorize(context.Context, *admin.AuthorizeRequest) (*admin.AuthorizeResponse, error)
-	Forecast(context.Context, *admin.ForecastRequest) (*admin.ForecastResponse, error)
-	ListShares(context.Context, *admin.ListSharesRequest) (*admin.ListSharesResponse, error)
-	Stat(context.Context, *admin.StatRequest) (*admin.StatResponse, error)
-	Edges(*admin.EdgesRequest, grpc.ServerStreamingServer[admin.EdgesResponse]) error
-	ListTraces(context.Context, *admin.ListTracesRequest) (*admin.ListTracesResponse, error)
-	GetTrace(context.Context, *admin.GetTraceRequest) (*admin.GetTraceResponse, error)
-	Tap(*admin.TapRequest, grpc.ServerStreamingServer[admin.TapResponse]) error
-	Query(context.Context, *admin.QueryRequest) (*admin.QueryResponse, error)
-	ListMetrics(context.Context, *admin.ListMetricsRequest) (*admin.ListMetricsResponse, error)
-	Events(*admin.EventsRequest, grpc.ServerStreamingServer[admin.Event]) error
-	Check(context.Context, *admin.CheckRequest) (*admin.CheckResponse, error)
-	Past(context.Context, *admin.PastRequest) (*admin.PastResponse, error)
-	Compare(context.Context, *admin.CompareRequest) (*admin.CompareResponse, error)
-	RegisterWorkload(context.Context, *admin.RegisterWorkloadRequest) (*admin.RegisterWorkloadResponse, error)
-	DeregisterWorkload(context.Context, *admin.DeregisterWorkloadRequest) (*admin.DeregisterWorkloadResponse, error)
+	ListServices(context.Context, *adminpb.ListServicesRequest) (*adminpb.ListServicesResponse, error)
+	ListRoutes(context.Context, *adminpb.ListRoutesRequest) (*adminpb.ListRoutesResponse, error)
+	ExportService(context.Context, *adminpb.ExportServiceRequest) (*adminpb.ExportServiceResponse, error)
+	ProxyStatus(context.Context, *adminpb.ProxyStatusRequest) (*adminpb.ProxyStatusResponse, error)
+	InspectProxy(*adminpb.InspectProxyRequest, grpc.ServerStreamingServer[adminpb.InspectProxyPart]) error
+	Explain(context.Context, *adminpb.ExplainRequest) (*adminpb.ExplainResponse, error)
+	Authorize(context.Context, *adminpb.AuthorizeRequest) (*adminpb.AuthorizeResponse, error)
+	Forecast(context.Context, *adminpb.ForecastRequest) (*adminpb.ForecastResponse, error)
+	ListShares(context.Context, *adminpb.ListSharesRequest) (*adminpb.ListSharesResponse, error)
+	Stat(context.Context, *adminpb.StatRequest) (*adminpb.StatResponse, error)
+	Edges(*adminpb.EdgesRequest, grpc.ServerStreamingServer[adminpb.EdgesResponse]) error
+	ListTraces(context.Context, *adminpb.ListTracesRequest) (*adminpb.ListTracesResponse, error)
+	GetTrace(context.Context, *adminpb.GetTraceRequest) (*adminpb.GetTraceResponse, error)
+	Tap(*adminpb.TapRequest, grpc.ServerStreamingServer[adminpb.TapResponse]) error
+	Query(context.Context, *adminpb.QueryRequest) (*adminpb.QueryResponse, error)
+	ListMetrics(context.Context, *adminpb.ListMetricsRequest) (*adminpb.ListMetricsResponse, error)
+	Events(*adminpb.EventsRequest, grpc.ServerStreamingServer[adminpb.Event]) error
+	Check(context.Context, *adminpb.CheckRequest) (*adminpb.CheckResponse, error)
+	Past(context.Context, *adminpb.PastRequest) (*adminpb.PastResponse, error)
+	Compare(context.Context, *adminpb.CompareRequest) (*adminpb.CompareResponse, error)
+	RegisterWorkload(context.Context, *adminpb.RegisterWorkloadRequest) (*adminpb.RegisterWorkloadResponse, error)
+	DeregisterWorkload(context.Context, *adminpb.DeregisterWorkloadRequest) (*adminpb.DeregisterWorkloadResponse, error)
 	mustEmbedUnimplementedMeshServer()
 }
 
@@ -1162,70 +1162,70 @@ type MeshServer interface {
 // pointer dereference when methods are called.
 type UnimplementedMeshServer struct{}
 
-func (UnimplementedMeshServer) ListServices(context.Context, *admin.ListServicesRequest) (*admin.ListServicesResponse, error) {
+func (UnimplementedMeshServer) ListServices(context.Context, *adminpb.ListServicesRequest) (*adminpb.ListServicesResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method ListServices not implemented")
 }
-func (UnimplementedMeshServer) ListRoutes(context.Context, *admin.ListRoutesRequest) (*admin.ListRoutesResponse, error) {
+func (UnimplementedMeshServer) ListRoutes(context.Context, *adminpb.ListRoutesRequest) (*adminpb.ListRoutesResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method ListRoutes not implemented")
 }
-func (UnimplementedMeshServer) ExportService(context.Context, *admin.ExportServiceRequest) (*admin.ExportServiceResponse, error) {
+func (UnimplementedMeshServer) ExportService(context.Context, *adminpb.ExportServiceRequest) (*adminpb.ExportServiceResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method ExportService not implemented")
 }
-func (UnimplementedMeshServer) ProxyStatus(context.Context, *admin.ProxyStatusRequest) (*admin.ProxyStatusResponse, error) {
+func (UnimplementedMeshServer) ProxyStatus(context.Context, *adminpb.ProxyStatusRequest) (*adminpb.ProxyStatusResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method ProxyStatus not implemented")
 }
-func (UnimplementedMeshServer) InspectProxy(*admin.InspectProxyRequest, grpc.ServerStreamingServer[admin.InspectProxyPart]) error {
+func (UnimplementedMeshServer) InspectProxy(*adminpb.InspectProxyRequest, grpc.ServerStreamingServer[adminpb.InspectProxyPart]) error {
 	return status.Error(codes.Unimplemented, "method InspectProxy not implemented")
 }
-func (UnimplementedMeshServer) Explain(context.Context, *admin.ExplainRequest) (*admin.ExplainResponse, error) {
+func (UnimplementedMeshServer) Explain(context.Context, *adminpb.ExplainRequest) (*adminpb.ExplainResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method Explain not implemented")
 }
-func (UnimplementedMeshServer) Authorize(context.Context, *admin.AuthorizeRequest) (*admin.AuthorizeResponse, error) {
+func (UnimplementedMeshServer) Authorize(context.Context, *adminpb.AuthorizeRequest) (*adminpb.AuthorizeResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method Authorize not implemented")
 }
-func (UnimplementedMeshServer) Forecast(context.Context, *admin.ForecastRequest) (*admin.ForecastResponse, error) {
+func (UnimplementedMeshServer) Forecast(context.Context, *adminpb.ForecastRequest) (*adminpb.ForecastResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method Forecast not implemented")
 }
-func (UnimplementedMeshServer) ListShares(context.Context, *admin.ListSharesRequest) (*admin.ListSharesResponse, error) {
+func (UnimplementedMeshServer) ListShares(context.Context, *adminpb.ListSharesRequest) (*adminpb.ListSharesResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method ListShares not implemented")
 }
-func (UnimplementedMeshServer) Stat(context.Context, *admin.StatRequest) (*admin.StatResponse, error) {
+func (UnimplementedMeshServer) Stat(context.Context, *adminpb.StatRequest) (*adminpb.StatResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method Stat not implemented")
 }
-func (UnimplementedMeshServer) Edges(*admin.EdgesRequest, grpc.ServerStreamingServer[admin.EdgesResponse]) error {
+func (UnimplementedMeshServer) Edges(*adminpb.EdgesRequest, grpc.ServerStreamingServer[adminpb.EdgesResponse]) error {
 	return status.Error(codes.Unimplemented, "method Edges not implemented")
 }
-func (UnimplementedMeshServer) ListTraces(context.Context, *admin.ListTracesRequest) (*admin.ListTracesResponse, error) {
+func (UnimplementedMeshServer) ListTraces(context.Context, *adminpb.ListTracesRequest) (*adminpb.ListTracesResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method ListTraces not implemented")
 }
-func (UnimplementedMeshServer) GetTrace(context.Context, *admin.GetTraceRequest) (*admin.GetTraceResponse, error) {
+func (UnimplementedMeshServer) GetTrace(context.Context, *adminpb.GetTraceRequest) (*adminpb.GetTraceResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method GetTrace not implemented")
 }
-func (UnimplementedMeshServer) Tap(*admin.TapRequest, grpc.ServerStreamingServer[admin.TapResponse]) error {
+func (UnimplementedMeshServer) Tap(*adminpb.TapRequest, grpc.ServerStreamingServer[adminpb.TapResponse]) error {
 	return status.Error(codes.Unimplemented, "method Tap not implemented")
 }
-func (UnimplementedMeshServer) Query(context.Context, *admin.QueryRequest) (*admin.QueryResponse, error) {
+func (UnimplementedMeshServer) Query(context.Context, *adminpb.QueryRequest) (*adminpb.QueryResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method Query not implemented")
 }
-func (UnimplementedMeshServer) ListMetrics(context.Context, *admin.ListMetricsRequest) (*admin.ListMetricsResponse, error) {
+func (UnimplementedMeshServer) ListMetrics(context.Context, *adminpb.ListMetricsRequest) (*adminpb.ListMetricsResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method ListMetrics not implemented")
 }
-func (UnimplementedMeshServer) Events(*admin.EventsRequest, grpc.ServerStreamingServer[admin.Event]) error {
+func (UnimplementedMeshServer) Events(*adminpb.EventsRequest, grpc.ServerStreamingServer[adminpb.Event]) error {
 	return status.Error(codes.Unimplemented, "method Events not implemented")
 }
-func (UnimplementedMeshServer) Check(context.Context, *admin.CheckRequest) (*admin.CheckResponse, error) {
+func (UnimplementedMeshServer) Check(context.Context, *adminpb.CheckRequest) (*adminpb.CheckResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method Check not implemented")
 }
-func (UnimplementedMeshServer) Past(context.Context, *admin.PastRequest) (*admin.PastResponse, error) {
+func (UnimplementedMeshServer) Past(context.Context, *adminpb.PastRequest) (*adminpb.PastResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method Past not implemented")
 }
-func (UnimplementedMeshServer) Compare(context.Context, *admin.CompareRequest) (*admin.CompareResponse, error) {
+func (UnimplementedMeshServer) Compare(context.Context, *adminpb.CompareRequest) (*adminpb.CompareResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method Compare not implemented")
 }
-func (UnimplementedMeshServer) RegisterWorkload(context.Context, *admin.RegisterWorkloadRequest) (*admin.RegisterWorkloadResponse, error) {
+func (UnimplementedMeshServer) RegisterWorkload(context.Context, *adminpb.RegisterWorkloadRequest) (*adminpb.RegisterWorkloadResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method RegisterWorkload not implemented")
 }
-func (UnimplementedMeshServer) DeregisterWorkload(context.Context, *admin.DeregisterWorkloadRequest) (*admin.DeregisterWorkloadResponse, error) {
+func (UnimplementedMeshServer) DeregisterWorkload(context.Context, *adminpb.DeregisterWorkloadRequest) (*adminpb.DeregisterWorkloadResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method DeregisterWorkload not implemented")
 }
 func (UnimplementedMeshServer) mustEmbedUnimplementedMeshServer() {}
@@ -1250,7 +1250,7 @@ func RegisterMeshServer(s grpc.ServiceRegistrar, srv MeshServer) {
 }
 
 func _Mesh_ListServices_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
-	in := new(admin.ListServicesRequest)
+	in := new(adminpb.ListServicesRequest)
 	if err := dec(in); err != nil {
 		return nil, err
 	}
@@ -1262,13 +1262,13 @@ func _Mesh_ListServices_Handler(srv interface{}, ctx context.Context, dec func(i
 		FullMethod: Mesh_ListServices_FullMethodName,
 	}
 	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
-		return srv.(MeshServer).ListServices(ctx, req.(*admin.ListServicesRequest))
+		return srv.(MeshServer).ListServices(ctx, req.(*adminpb.ListServicesRequest))
 	}
 	return interceptor(ctx, in, info, handler)
 }
 
 func _Mesh_ListRoutes_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
-	in := new(admin.ListRoutesRequest)
+	in := new(adminpb.ListRoutesRequest)
 	if err := dec(in); err != nil {
 		return nil, err
 	}
@@ -1280,13 +1280,13 @@ func _Mesh_ListRoutes_Handler(srv interface{}, ctx context.Context, dec func(int
 		FullMethod: Mesh_ListRoutes_FullMethodName,
 	}
 	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
-		return srv.(MeshServer).ListRoutes(ctx, req.(*admin.ListRoutesRequest))
+		return srv.(MeshServer).ListRoutes(ctx, req.(*adminpb.ListRoutesRequest))
 	}
 	return interceptor(ctx, in, info, handler)
 }
 
 func _Mesh_ExportService_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
-	in := new(admin.ExportServiceRequest)
+	in := new(adminpb.ExportServiceRequest)
 	if err := dec(in); err != nil {
 		return nil, err
 	}
@@ -1298,13 +1298,13 @@ func _Mesh_ExportService_Handler(srv interface{}, ctx context.Context, dec func(
 		FullMethod: Mesh_ExportService_FullMethodName,
 	}
 	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
-		return srv.(MeshServer).ExportService(ctx, req.(*admin.ExportServiceRequest))
+		return srv.(MeshServer).ExportService(ctx, req.(*adminpb.ExportServiceRequest))
 	}
 	return interceptor(ctx, in, info, handler)
 }
 
 func _Mesh_ProxyStatus_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
-	in := new(admin.ProxyStatusRequest)
+	in := new(adminpb.ProxyStatusRequest)
 	if err := dec(in); err != nil {
 		return nil, err
 	}
@@ -1316,24 +1316,24 @@ func _Mesh_ProxyStatus_Handler(srv interface{}, ctx context.Context, dec func(in
 		FullMethod: Mesh_ProxyStatus_FullMethodName,
 	}
 	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
-		return srv.(MeshServer).ProxyStatus(ctx, req.(*admin.ProxyStatusRequest))
+		return srv.(MeshServer).ProxyStatus(ctx, req.(*adminpb.ProxyStatusRequest))
 	}
 	return interceptor(ctx, in, info, handler)
 }
 
 func _Mesh_InspectProxy_Handler(srv interface{}, stream grpc.ServerStream) error {
-	m := new(admin.InspectProxyRequest)
+	m := new(adminpb.InspectProxyRequest)
 	if err := stream.RecvMsg(m); err != nil {
 		return err
 	}
-	return srv.(MeshServer).InspectProxy(m, &grpc.GenericServerStream[admin.InspectProxyRequest, admin.InspectProxyPart]{ServerStream: stream})
+	return srv.(MeshServer).InspectProxy(m, &grpc.GenericServerStream[adminpb.InspectProxyRequest, adminpb.InspectProxyPart]{ServerStream: stream})
 }
 
 // This type alias is provided for backwards compatibility with existing code that references the prior non-generic stream type by name.
-type Mesh_InspectProxyServer = grpc.ServerStreamingServer[admin.InspectProxyPart]
+type Mesh_InspectProxyServer = grpc.ServerStreamingServer[adminpb.InspectProxyPart]
 
 func _Mesh_Explain_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
-	in := new(admin.ExplainRequest)
+	in := new(adminpb.ExplainRequest)
 	if err := dec(in); err != nil {
 		return nil, err
 	}
@@ -1345,13 +1345,13 @@ func _Mesh_Explain_Handler(srv interface{}, ctx context.Context, dec func(interf
 		FullMethod: Mesh_Explain_FullMethodName,
 	}
 	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
-		return srv.(MeshServer).Explain(ctx, req.(*admin.ExplainRequest))
+		return srv.(MeshServer).Explain(ctx, req.(*adminpb.ExplainRequest))
 	}
 	return interceptor(ctx, in, info, handler)
 }
 
 func _Mesh_Authorize_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
-	in := new(admin.AuthorizeRequest)
+	in := new(adminpb.AuthorizeRequest)
 	if err := dec(in); err != nil {
 		return nil, err
 	}
@@ -1363,13 +1363,13 @@ func _Mesh_Authorize_Handler(srv interface{}, ctx context.Context, dec func(inte
 		FullMethod: Mesh_Authorize_FullMethodName,
 	}
 	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
-		return srv.(MeshServer).Authorize(ctx, req.(*admin.AuthorizeRequest))
+		return srv.(MeshServer).Authorize(ctx, req.(*adminpb.AuthorizeRequest))
 	}
 	return interceptor(ctx, in, info, handler)
 }
 
 func _Mesh_Forecast_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
-	in := new(admin.ForecastRequest)
+	in := new(adminpb.ForecastRequest)
 	if err := dec(in); err != nil {
 		return nil, err
 	}
@@ -1381,13 +1381,13 @@ func _Mesh_Forecast_Handler(srv interface{}, ctx context.Context, dec func(inter
 		FullMethod: Mesh_Forecast_FullMethodName,
 	}
 	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
-		return srv.(MeshServer).Forecast(ctx, req.(*admin.ForecastRequest))
+		return srv.(MeshServer).Forecast(ctx, req.(*adminpb.ForecastRequest))
 	}
 	return interceptor(ctx, in, info, handler)
 }
 
 func _Mesh_ListShares_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
-	in := new(admin.ListSharesRequest)
+	in := new(adminpb.ListSharesRequest)
 	if err := dec(in); err != nil {
 		return nil, err
 	}
@@ -1399,13 +1399,13 @@ func _Mesh_ListShares_Handler(srv interface{}, ctx context.Context, dec func(int
 		FullMethod: Mesh_ListShares_FullMethodName,
 	}
 	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
-		return srv.(MeshServer).ListShares(ctx, req.(*admin.ListSharesRequest))
+		return srv.(MeshServer).ListShares(ctx, req.(*adminpb.ListSharesRequest))
 	}
 	return interceptor(ctx, in, info, handler)
 }
 
 func _Mesh_Stat_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
-	in := new(admin.StatRequest)
+	in := new(adminpb.StatRequest)
 	if err := dec(in); err != nil {
 		return nil, err
 	}
@@ -1417,24 +1417,24 @@ func _Mesh_Stat_Handler(srv interface{}, ctx context.Context, dec func(interface
 		FullMethod: Mesh_Stat_FullMethodName,
 	}
 	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
-		return srv.(MeshServer).Stat(ctx, req.(*admin.StatRequest))
+		return srv.(MeshServer).Stat(ctx, req.(*adminpb.StatRequest))
 	}
 	return interceptor(ctx, in, info, handler)
 }
 
 func _Mesh_Edges_Handler(srv interface{}, stream grpc.ServerStream) error {
-	m := new(admin.EdgesRequest)
+	m := new(adminpb.EdgesRequest)
 	if err := stream.RecvMsg(m); err != nil {
 		return err
 	}
-	return srv.(MeshServer).Edges(m, &grpc.GenericServerStream[admin.EdgesRequest, admin.EdgesResponse]{ServerStream: stream})
+	return srv.(MeshServer).Edges(m, &grpc.GenericServerStream[adminpb.EdgesRequest, adminpb.EdgesResponse]{ServerStream: stream})
 }
 
 // This type alias is provided for backwards compatibility with existing code that references the prior non-generic stream type by name.
-type Mesh_EdgesServer = grpc.ServerStreamingServer[admin.EdgesResponse]
+type Mesh_EdgesServer = grpc.ServerStreamingServer[adminpb.EdgesResponse]
 
 func _Mesh_ListTraces_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
-	in := new(admin.ListTracesRequest)
+	in := new(adminpb.ListTracesRequest)
 	if err := dec(in); err != nil {
 		return nil, err
 	}
@@ -1446,13 +1446,13 @@ func _Mesh_ListTraces_Handler(srv interface{}, ctx context.Context, dec func(int
 		FullMethod: Mesh_ListTraces_FullMethodName,
 	}
 	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
-		return srv.(MeshServer).ListTraces(ctx, req.(*admin.ListTracesRequest))
+		return srv.(MeshServer).ListTraces(ctx, req.(*adminpb.ListTracesRequest))
 	}
 	return interceptor(ctx, in, info, handler)
 }
 
 func _Mesh_GetTrace_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
-	in := new(admin.GetTraceRequest)
+	in := new(adminpb.GetTraceRequest)
 	if err := dec(in); err != nil {
 		return nil, err
 	}
@@ -1464,24 +1464,24 @@ func _Mesh_GetTrace_Handler(srv interface{}, ctx context.Context, dec func(inter
 		FullMethod: Mesh_GetTrace_FullMethodName,
 	}
 	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
-		return srv.(MeshServer).GetTrace(ctx, req.(*admin.GetTraceRequest))
+		return srv.(MeshServer).GetTrace(ctx, req.(*adminpb.GetTraceRequest))
 	}
 	return interceptor(ctx, in, info, handler)
 }
 
 func _Mesh_Tap_Handler(srv interface{}, stream grpc.ServerStream) error {
-	m := new(admin.TapRequest)
+	m := new(adminpb.TapRequest)
 	if err := stream.RecvMsg(m); err != nil {
 		return err
 	}
-	return srv.(MeshServer).Tap(m, &grpc.GenericServerStream[admin.TapRequest, admin.TapResponse]{ServerStream: stream})
+	return srv.(MeshServer).Tap(m, &grpc.GenericServerStream[adminpb.TapRequest, adminpb.TapResponse]{ServerStream: stream})
 }
 
 // This type alias is provided for backwards compatibility with existing code that references the prior non-generic stream type by name.
-type Mesh_TapServer = grpc.ServerStreamingServer[admin.TapResponse]
+type Mesh_TapServer = grpc.ServerStreamingServer[adminpb.TapResponse]
 
 func _Mesh_Query_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
-	in := new(admin.QueryRequest)
+	in := new(adminpb.QueryRequest)
 	if err := dec(in); err != nil {
 		return nil, err
 	}
@@ -1493,13 +1493,13 @@ func _Mesh_Query_Handler(srv interface{}, ctx context.Context, dec func(interfac
 		FullMethod: Mesh_Query_FullMethodName,
 	}
 	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
-		return srv.(MeshServer).Query(ctx, req.(*admin.QueryRequest))
+		return srv.(MeshServer).Query(ctx, req.(*adminpb.QueryRequest))
 	}
 	return interceptor(ctx, in, info, handler)
 }
 
 func _Mesh_ListMetrics_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
-	in := new(admin.ListMetricsRequest)
+	in := new(adminpb.ListMetricsRequest)
 	if err := dec(in); err != nil {
 		return nil, err
 	}
@@ -1511,24 +1511,24 @@ func _Mesh_ListMetrics_Handler(srv interface{}, ctx context.Context, dec func(in
 		FullMethod: Mesh_ListMetrics_FullMethodName,
 	}
 	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
-		return srv.(MeshServer).ListMetrics(ctx, req.(*admin.ListMetricsRequest))
+		return srv.(MeshServer).ListMetrics(ctx, req.(*adminpb.ListMetricsRequest))
 	}
 	return interceptor(ctx, in, info, handler)
 }
 
 func _Mesh_Events_Handler(srv interface{}, stream grpc.ServerStream) error {
-	m := new(admin.EventsRequest)
+	m := new(adminpb.EventsRequest)
 	if err := stream.RecvMsg(m); err != nil {
 		return err
 	}
-	return srv.(MeshServer).Events(m, &grpc.GenericServerStream[admin.EventsRequest, admin.Event]{ServerStream: stream})
+	return srv.(MeshServer).Events(m, &grpc.GenericServerStream[adminpb.EventsRequest, adminpb.Event]{ServerStream: stream})
 }
 
 // This type alias is provided for backwards compatibility with existing code that references the prior non-generic stream type by name.
-type Mesh_EventsServer = grpc.ServerStreamingServer[admin.Event]
+type Mesh_EventsServer = grpc.ServerStreamingServer[adminpb.Event]
 
 func _Mesh_Check_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
-	in := new(admin.CheckRequest)
+	in := new(adminpb.CheckRequest)
 	if err := dec(in); err != nil {
 		return nil, err
 	}
@@ -1540,13 +1540,13 @@ func _Mesh_Check_Handler(srv interface{}, ctx context.Context, dec func(interfac
 		FullMethod: Mesh_Check_FullMethodName,
 	}
 	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
-		return srv.(MeshServer).Check(ctx, req.(*admin.CheckRequest))
+		return srv.(MeshServer).Check(ctx, req.(*adminpb.CheckRequest))
 	}
 	return interceptor(ctx, in, info, handler)
 }
 
 func _Mesh_Past_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
-	in := new(admin.PastRequest)
+	in := new(adminpb.PastRequest)
 	if err := dec(in); err != nil {
 		return nil, err
 	}
@@ -1558,13 +1558,13 @@ func _Mesh_Past_Handler(srv interface{}, ctx context.Context, dec func(interface
 		FullMethod: Mesh_Past_FullMethodName,
 	}
 	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
-		return srv.(MeshServer).Past(ctx, req.(*admin.PastRequest))
+		return srv.(MeshServer).Past(ctx, req.(*adminpb.PastRequest))
 	}
 	return interceptor(ctx, in, info, handler)
 }
 
 func _Mesh_Compare_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
-	in := new(admin.CompareRequest)
+	in := new(adminpb.CompareRequest)
 	if err := dec(in); err != nil {
 		return nil, err
 	}
@@ -1576,13 +1576,13 @@ func _Mesh_Compare_Handler(srv interface{}, ctx context.Context, dec func(interf
 		FullMethod: Mesh_Compare_FullMethodName,
 	}
 	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
-		return srv.(MeshServer).Compare(ctx, req.(*admin.CompareRequest))
+		return srv.(MeshServer).Compare(ctx, req.(*adminpb.CompareRequest))
 	}
 	return interceptor(ctx, in, info, handler)
 }
 
 func _Mesh_RegisterWorkload_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
-	in := new(admin.RegisterWorkloadRequest)
+	in := new(adminpb.RegisterWorkloadRequest)
 	if err := dec(in); err != nil {
 		return nil, err
 	}
@@ -1594,13 +1594,13 @@ func _Mesh_RegisterWorkload_Handler(srv interface{}, ctx context.Context, dec fu
 		FullMethod: Mesh_RegisterWorkload_FullMethodName,
 	}
 	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
-		return srv.(MeshServer).RegisterWorkload(ctx, req.(*admin.RegisterWorkloadRequest))
+		return srv.(MeshServer).RegisterWorkload(ctx, req.(*adminpb.RegisterWorkloadRequest))
 	}
 	return interceptor(ctx, in, info, handler)
 }
 
 func _Mesh_DeregisterWorkload_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
-	in := new(admin.DeregisterWorkloadRequest)
+	in := new(adminpb.DeregisterWorkloadRequest)
 	if err := dec(in); err != nil {
 		return nil, err
 	}
@@ -1612,7 +1612,7 @@ func _Mesh_DeregisterWorkload_Handler(srv interface{}, ctx context.Context, dec 
 		FullMethod: Mesh_DeregisterWorkload_FullMethodName,
 	}
 	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
-		return srv.(MeshServer).DeregisterWorkload(ctx, req.(*admin.DeregisterWorkloadRequest))
+		return srv.(MeshServer).DeregisterWorkload(ctx, req.(*adminpb.DeregisterWorkloadRequest))
 	}
 	return interceptor(ctx, in, info, handler)
 }
@@ -1746,21 +1746,21 @@ const (
 //
 // Trust shows the federation's roots, and replaces them.
 type TrustClient interface {
-	TrustStatus(ctx context.Context, in *admin.TrustStatusRequest, opts ...grpc.CallOption) (*admin.TrustStatusResponse, error)
-	VerifyTrust(ctx context.Context, in *admin.VerifyTrustRequest, opts ...grpc.CallOption) (*admin.VerifyTrustResponse, error)
-	RotateRoot(ctx context.Context, in *admin.RotateRootRequest, opts ...grpc.CallOption) (*admin.RotateRootResponse, error)
-	ResumeRotation(ctx context.Context, in *admin.ResumeRotationRequest, opts ...grpc.CallOption) (*admin.ResumeRotationResponse, error)
-	AbortRotation(ctx context.Context, in *admin.AbortRotationRequest, opts ...grpc.CallOption) (*admin.AbortRotationResponse, error)
-	Audit(ctx context.Context, in *admin.AuditRequest, opts ...grpc.CallOption) (*admin.AuditResponse, error)
-	BackupAuthority(ctx context.Context, in *admin.BackupAuthorityRequest, opts ...grpc.CallOption) (*admin.BackupAuthorityResponse, error)
-	RenewRecovery(ctx context.Context, in *admin.RenewRecoveryRequest, opts ...grpc.CallOption) (*admin.RenewRecoveryResponse, error)
-	RestoreAuthority(ctx context.Context, in *admin.RestoreAuthorityRequest, opts ...grpc.CallOption) (*admin.RestoreAuthorityResponse, error)
-	TrustBundle(ctx context.Context, in *admin.TrustBundleRequest, opts ...grpc.CallOption) (*admin.TrustBundleResponse, error)
-	MakeLink(ctx context.Context, in *admin.MakeLinkRequest, opts ...grpc.CallOption) (*admin.Link, error)
-	ListLinks(ctx context.Context, in *admin.ListLinksRequest, opts ...grpc.CallOption) (*admin.ListLinksResponse, error)
-	AcceptLink(ctx context.Context, in *admin.AcceptLinkRequest, opts ...grpc.CallOption) (*admin.Link, error)
-	RemoveLink(ctx context.Context, in *admin.RemoveLinkRequest, opts ...grpc.CallOption) (*admin.Link, error)
-	ServeBundle(ctx context.Context, in *admin.ServeBundleRequest, opts ...grpc.CallOption) (*admin.Link, error)
+	TrustStatus(ctx context.Context, in *adminpb.TrustStatusRequest, opts ...grpc.CallOption) (*adminpb.TrustStatusResponse, error)
+	VerifyTrust(ctx context.Context, in *adminpb.VerifyTrustRequest, opts ...grpc.CallOption) (*adminpb.VerifyTrustResponse, error)
+	RotateRoot(ctx context.Context, in *adminpb.RotateRootRequest, opts ...grpc.CallOption) (*adminpb.RotateRootResponse, error)
+	ResumeRotation(ctx context.Context, in *adminpb.ResumeRotationRequest, opts ...grpc.CallOption) (*adminpb.ResumeRotationResponse, error)
+	AbortRotation(ctx context.Context, in *adminpb.AbortRotationRequest, opts ...grpc.CallOption) (*adminpb.AbortRotationResponse, error)
+	Audit(ctx context.Context, in *adminpb.AuditRequest, opts ...grpc.CallOption) (*adminpb.AuditResponse, error)
+	BackupAuthority(ctx context.Context, in *adminpb.BackupAuthorityRequest, opts ...grpc.CallOption) (*adminpb.BackupAuthorityResponse, error)
+	RenewRecovery(ctx context.Context, in *adminpb.RenewRecoveryRequest, opts ...grpc.CallOption) (*adminpb.RenewRecoveryResponse, error)
+	RestoreAuthority(ctx context.Context, in *adminpb.RestoreAuthorityRequest, opts ...grpc.CallOption) (*adminpb.RestoreAuthorityResponse, error)
+	TrustBundle(ctx context.Context, in *adminpb.TrustBundleRequest, opts ...grpc.CallOption) (*adminpb.TrustBundleResponse, error)
+	MakeLink(ctx context.Context, in *adminpb.MakeLinkRequest, opts ...grpc.CallOption) (*adminpb.Link, error)
+	ListLinks(ctx context.Context, in *adminpb.ListLinksRequest, opts ...grpc.CallOption) (*adminpb.ListLinksResponse, error)
+	AcceptLink(ctx context.Context, in *adminpb.AcceptLinkRequest, opts ...grpc.CallOption) (*adminpb.Link, error)
+	RemoveLink(ctx context.Context, in *adminpb.RemoveLinkRequest, opts ...grpc.CallOption) (*adminpb.Link, error)
+	ServeBundle(ctx context.Context, in *adminpb.ServeBundleRequest, opts ...grpc.CallOption) (*adminpb.Link, error)
 }
 
 type trustClient struct {
@@ -1771,9 +1771,9 @@ func NewTrustClient(cc grpc.ClientConnInterface) TrustClient {
 	return &trustClient{cc}
 }
 
-func (c *trustClient) TrustStatus(ctx context.Context, in *admin.TrustStatusRequest, opts ...grpc.CallOption) (*admin.TrustStatusResponse, error) {
+func (c *trustClient) TrustStatus(ctx context.Context, in *adminpb.TrustStatusRequest, opts ...grpc.CallOption) (*adminpb.TrustStatusResponse, error) {
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
-	out := new(admin.TrustStatusResponse)
+	out := new(adminpb.TrustStatusResponse)
 	err := c.cc.Invoke(ctx, Trust_TrustStatus_FullMethodName, in, out, cOpts...)
 	if err != nil {
 		return nil, err
@@ -1781,9 +1781,9 @@ func (c *trustClient) TrustStatus(ctx context.Context, in *admin.TrustStatusRequ
 	return out, nil
 }
 
-func (c *trustClient) VerifyTrust(ctx context.Context, in *admin.VerifyTrustRequest, opts ...grpc.CallOption) (*admin.VerifyTrustResponse, error) {
+func (c *trustClient) VerifyTrust(ctx context.Context, in *adminpb.VerifyTrustRequest, opts ...grpc.CallOption) (*adminpb.VerifyTrustResponse, error) {
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
-	out := new(admin.VerifyTrustResponse)
+	out := new(adminpb.VerifyTrustResponse)
 	err := c.cc.Invoke(ctx, Trust_VerifyTrust_FullMethodName, in, out, cOpts...)
 	if err != nil {
 		return nil, err
@@ -1791,9 +1791,9 @@ func (c *trustClient) VerifyTrust(ctx context.Context, in *admin.VerifyTrustRequ
 	return out, nil
 }
 
-func (c *trustClient) RotateRoot(ctx context.Context, in *admin.RotateRootRequest, opts ...grpc.CallOption) (*admin.RotateRootResponse, error) {
+func (c *trustClient) RotateRoot(ctx context.Context, in *adminpb.RotateRootRequest, opts ...grpc.CallOption) (*adminpb.RotateRootResponse, error) {
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
-	out := new(admin.RotateRootResponse)
+	out := new(adminpb.RotateRootResponse)
 	err := c.cc.Invoke(ctx, Trust_RotateRoot_FullMethodName, in, out, cOpts...)
 	if err != nil {
 		return nil, err
@@ -1801,9 +1801,9 @@ func (c *trustClient) RotateRoot(ctx context.Context, in *admin.RotateRootReques
 	return out, nil
 }
 
-func (c *trustClient) ResumeRotation(ctx context.Context, in *admin.ResumeRotationRequest, opts ...grpc.CallOption) (*admin.ResumeRotationResponse, error) {
+func (c *trustClient) ResumeRotation(ctx context.Context, in *adminpb.ResumeRotationRequest, opts ...grpc.CallOption) (*adminpb.ResumeRotationResponse, error) {
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
-	out := new(admin.ResumeRotationResponse)
+	out := new(adminpb.ResumeRotationResponse)
 	err := c.cc.Invoke(ctx, Trust_ResumeRotation_FullMethodName, in, out, cOpts...)
 	if err != nil {
 		return nil, err
@@ -1811,9 +1811,9 @@ func (c *trustClient) ResumeRotation(ctx context.Context, in *admin.ResumeRotati
 	return out, nil
 }
 
-func (c *trustClient) AbortRotation(ctx context.Context, in *admin.AbortRotationRequest, opts ...grpc.CallOption) (*admin.AbortRotationResponse, error) {
+func (c *trustClient) AbortRotation(ctx context.Context, in *adminpb.AbortRotationRequest, opts ...grpc.CallOption) (*adminpb.AbortRotationResponse, error) {
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
-	out := new(admin.AbortRotationResponse)
+	out := new(adminpb.AbortRotationResponse)
 	err := c.cc.Invoke(ctx, Trust_AbortRotation_FullMethodName, in, out, cOpts...)
 	if err != nil {
 		return nil, err
@@ -1821,9 +1821,9 @@ func (c *trustClient) AbortRotation(ctx context.Context, in *admin.AbortRotation
 	return out, nil
 }
 
-func (c *trustClient) Audit(ctx context.Context, in *admin.AuditRequest, opts ...grpc.CallOption) (*admin.AuditResponse, error) {
+func (c *trustClient) Audit(ctx context.Context, in *adminpb.AuditRequest, opts ...grpc.CallOption) (*adminpb.AuditResponse, error) {
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
-	out := new(admin.AuditResponse)
+	out := new(adminpb.AuditResponse)
 	err := c.cc.Invoke(ctx, Trust_Audit_FullMethodName, in, out, cOpts...)
 	if err != nil {
 		return nil, err
@@ -1831,9 +1831,9 @@ func (c *trustClient) Audit(ctx context.Context, in *admin.AuditRequest, opts ..
 	return out, nil
 }
 
-func (c *trustClient) BackupAuthority(ctx context.Context, in *admin.BackupAuthorityRequest, opts ...grpc.CallOption) (*admin.BackupAuthorityResponse, error) {
+func (c *trustClient) BackupAuthority(ctx context.Context, in *adminpb.BackupAuthorityRequest, opts ...grpc.CallOption) (*adminpb.BackupAuthorityResponse, error) {
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
-	out := new(admin.BackupAuthorityResponse)
+	out := new(adminpb.BackupAuthorityResponse)
 	err := c.cc.Invoke(ctx, Trust_BackupAuthority_FullMethodName, in, out, cOpts...)
 	if err != nil {
 		return nil, err
@@ -1841,9 +1841,9 @@ func (c *trustClient) BackupAuthority(ctx context.Context, in *admin.BackupAutho
 	return out, nil
 }
 
-func (c *trustClient) RenewRecovery(ctx context.Context, in *admin.RenewRecoveryRequest, opts ...grpc.CallOption) (*admin.RenewRecoveryResponse, error) {
+func (c *trustClient) RenewRecovery(ctx context.Context, in *adminpb.RenewRecoveryRequest, opts ...grpc.CallOption) (*adminpb.RenewRecoveryResponse, error) {
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
-	out := new(admin.RenewRecoveryResponse)
+	out := new(adminpb.RenewRecoveryResponse)
 	err := c.cc.Invoke(ctx, Trust_RenewRecovery_FullMethodName, in, out, cOpts...)
 	if err != nil {
 		return nil, err
@@ -1851,9 +1851,9 @@ func (c *trustClient) RenewRecovery(ctx context.Context, in *admin.RenewRecovery
 	return out, nil
 }
 
-func (c *trustClient) RestoreAuthority(ctx context.Context, in *admin.RestoreAuthorityRequest, opts ...grpc.CallOption) (*admin.RestoreAuthorityResponse, error) {
+func (c *trustClient) RestoreAuthority(ctx context.Context, in *adminpb.RestoreAuthorityRequest, opts ...grpc.CallOption) (*adminpb.RestoreAuthorityResponse, error) {
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
-	out := new(admin.RestoreAuthorityResponse)
+	out := new(adminpb.RestoreAuthorityResponse)
 	err := c.cc.Invoke(ctx, Trust_RestoreAuthority_FullMethodName, in, out, cOpts...)
 	if err != nil {
 		return nil, err
@@ -1861,9 +1861,9 @@ func (c *trustClient) RestoreAuthority(ctx context.Context, in *admin.RestoreAut
 	return out, nil
 }
 
-func (c *trustClient) TrustBundle(ctx context.Context, in *admin.TrustBundleRequest, opts ...grpc.CallOption) (*admin.TrustBundleResponse, error) {
+func (c *trustClient) TrustBundle(ctx context.Context, in *adminpb.TrustBundleRequest, opts ...grpc.CallOption) (*adminpb.TrustBundleResponse, error) {
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
-	out := new(admin.TrustBundleResponse)
+	out := new(adminpb.TrustBundleResponse)
 	err := c.cc.Invoke(ctx, Trust_TrustBundle_FullMethodName, in, out, cOpts...)
 	if err != nil {
 		return nil, err
@@ -1871,9 +1871,9 @@ func (c *trustClient) TrustBundle(ctx context.Context, in *admin.TrustBundleRequ
 	return out, nil
 }
 
-func (c *trustClient) MakeLink(ctx context.Context, in *admin.MakeLinkRequest, opts ...grpc.CallOption) (*admin.Link, error) {
+func (c *trustClient) MakeLink(ctx context.Context, in *adminpb.MakeLinkRequest, opts ...grpc.CallOption) (*adminpb.Link, error) {
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
-	out := new(admin.Link)
+	out := new(adminpb.Link)
 	err := c.cc.Invoke(ctx, Trust_MakeLink_FullMethodName, in, out, cOpts...)
 	if err != nil {
 		return nil, err
@@ -1881,9 +1881,9 @@ func (c *trustClient) MakeLink(ctx context.Context, in *admin.MakeLinkRequest, o
 	return out, nil
 }
 
-func (c *trustClient) ListLinks(ctx context.Context, in *admin.ListLinksRequest, opts ...grpc.CallOption) (*admin.ListLinksResponse, error) {
+func (c *trustClient) ListLinks(ctx context.Context, in *adminpb.ListLinksRequest, opts ...grpc.CallOption) (*adminpb.ListLinksResponse, error) {
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
-	out := new(admin.ListLinksResponse)
+	out := new(adminpb.ListLinksResponse)
 	err := c.cc.Invoke(ctx, Trust_ListLinks_FullMethodName, in, out, cOpts...)
 	if err != nil {
 		return nil, err
@@ -1891,9 +1891,9 @@ func (c *trustClient) ListLinks(ctx context.Context, in *admin.ListLinksRequest,
 	return out, nil
 }
 
-func (c *trustClient) AcceptLink(ctx context.Context, in *admin.AcceptLinkRequest, opts ...grpc.CallOption) (*admin.Link, error) {
+func (c *trustClient) AcceptLink(ctx context.Context, in *adminpb.AcceptLinkRequest, opts ...grpc.CallOption) (*adminpb.Link, error) {
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
-	out := new(admin.Link)
+	out := new(adminpb.Link)
 	err := c.cc.Invoke(ctx, Trust_AcceptLink_FullMethodName, in, out, cOpts...)
 	if err != nil {
 		return nil, err
@@ -1901,9 +1901,9 @@ func (c *trustClient) AcceptLink(ctx context.Context, in *admin.AcceptLinkReques
 	return out, nil
 }
 
-func (c *trustClient) RemoveLink(ctx context.Context, in *admin.RemoveLinkRequest, opts ...grpc.CallOption) (*admin.Link, error) {
+func (c *trustClient) RemoveLink(ctx context.Context, in *adminpb.RemoveLinkRequest, opts ...grpc.CallOption) (*adminpb.Link, error) {
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
-	out := new(admin.Link)
+	out := new(adminpb.Link)
 	err := c.cc.Invoke(ctx, Trust_RemoveLink_FullMethodName, in, out, cOpts...)
 	if err != nil {
 		return nil, err
@@ -1911,9 +1911,9 @@ func (c *trustClient) RemoveLink(ctx context.Context, in *admin.RemoveLinkReques
 	return out, nil
 }
 
-func (c *trustClient) ServeBundle(ctx context.Context, in *admin.ServeBundleRequest, opts ...grpc.CallOption) (*admin.Link, error) {
+func (c *trustClient) ServeBundle(ctx context.Context, in *adminpb.ServeBundleRequest, opts ...grpc.CallOption) (*adminpb.Link, error) {
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
-	out := new(admin.Link)
+	out := new(adminpb.Link)
 	err := c.cc.Invoke(ctx, Trust_ServeBundle_FullMethodName, in, out, cOpts...)
 	if err != nil {
 		return nil, err
@@ -1927,21 +1927,21 @@ func (c *trustClient) ServeBundle(ctx context.Context, in *admin.ServeBundleRequ
 //
 // Trust shows the federation's roots, and replaces them.
 type TrustServer interface {
-	TrustStatus(context.Context, *admin.TrustStatusRequest) (*admin.TrustStatusResponse, error)
-	VerifyTrust(context.Context, *admin.VerifyTrustRequest) (*admin.VerifyTrustResponse, error)
-	RotateRoot(context.Context, *admin.RotateRootRequest) (*admin.RotateRootResponse, error)
-	ResumeRotation(context.Context, *admin.ResumeRotationRequest) (*admin.ResumeRotationResponse, error)
-	AbortRotation(context.Context, *admin.AbortRotationRequest) (*admin.AbortRotationResponse, error)
-	Audit(context.Context, *admin.AuditRequest) (*admin.AuditResponse, error)
-	BackupAuthority(context.Context, *admin.BackupAuthorityRequest) (*admin.BackupAuthorityResponse, error)
-	RenewRecovery(context.Context, *admin.RenewRecoveryRequest) (*admin.RenewRecoveryResponse, error)
-	RestoreAuthority(context.Context, *admin.RestoreAuthorityRequest) (*admin.RestoreAuthorityResponse, error)
-	TrustBundle(context.Context, *admin.TrustBundleRequest) (*admin.TrustBundleResponse, error)
-	MakeLink(context.Context, *admin.MakeLinkRequest) (*admin.Link, error)
-	ListLinks(context.Context, *admin.ListLinksRequest) (*admin.ListLinksResponse, error)
-	AcceptLink(context.Context, *admin.AcceptLinkRequest) (*admin.Link, error)
-	RemoveLink(context.Context, *admin.RemoveLinkRequest) (*admin.Link, error)
-	ServeBundle(context.Context, *admin.ServeBundleRequest) (*admin.Link, error)
+	TrustStatus(context.Context, *adminpb.TrustStatusRequest) (*adminpb.TrustStatusResponse, error)
+	VerifyTrust(context.Context, *adminpb.VerifyTrustRequest) (*adminpb.VerifyTrustResponse, error)
+	RotateRoot(context.Context, *adminpb.RotateRootRequest) (*adminpb.RotateRootResponse, error)
+	ResumeRotation(context.Context, *adminpb.ResumeRotationRequest) (*adminpb.ResumeRotationResponse, error)
+	AbortRotation(context.Context, *adminpb.AbortRotationRequest) (*adminpb.AbortRotationResponse, error)
+	Audit(context.Context, *adminpb.AuditRequest) (*adminpb.AuditResponse, error)
+	BackupAuthority(context.Context, *adminpb.BackupAuthorityRequest) (*adminpb.BackupAuthorityResponse, error)
+	RenewRecovery(context.Context, *adminpb.RenewRecoveryRequest) (*adminpb.RenewRecoveryResponse, error)
+	RestoreAuthority(context.Context, *adminpb.RestoreAuthorityRequest) (*adminpb.RestoreAuthorityResponse, error)
+	TrustBundle(context.Context, *adminpb.TrustBundleRequest) (*adminpb.TrustBundleResponse, error)
+	MakeLink(context.Context, *adminpb.MakeLinkRequest) (*adminpb.Link, error)
+	ListLinks(context.Context, *adminpb.ListLinksRequest) (*adminpb.ListLinksResponse, error)
+	AcceptLink(context.Context, *adminpb.AcceptLinkRequest) (*adminpb.Link, error)
+	RemoveLink(context.Context, *adminpb.RemoveLinkRequest) (*adminpb.Link, error)
+	ServeBundle(context.Context, *adminpb.ServeBundleRequest) (*adminpb.Link, error)
 	mustEmbedUnimplementedTrustServer()
 }
 
@@ -1952,49 +1952,49 @@ type TrustServer interface {
 // pointer dereference when methods are called.
 type UnimplementedTrustServer struct{}
 
-func (UnimplementedTrustServer) TrustStatus(context.Context, *admin.TrustStatusRequest) (*admin.TrustStatusResponse, error) {
+func (UnimplementedTrustServer) TrustStatus(context.Context, *adminpb.TrustStatusRequest) (*adminpb.TrustStatusResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method TrustStatus not implemented")
 }
-func (UnimplementedTrustServer) VerifyTrust(context.Context, *admin.VerifyTrustRequest) (*admin.VerifyTrustResponse, error) {
+func (UnimplementedTrustServer) VerifyTrust(context.Context, *adminpb.VerifyTrustRequest) (*adminpb.VerifyTrustResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method VerifyTrust not implemented")
 }
-func (UnimplementedTrustServer) RotateRoot(context.Context, *admin.RotateRootRequest) (*admin.RotateRootResponse, error) {
+func (UnimplementedTrustServer) RotateRoot(context.Context, *adminpb.RotateRootRequest) (*adminpb.RotateRootResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method RotateRoot not implemented")
 }
-func (UnimplementedTrustServer) ResumeRotation(context.Context, *admin.ResumeRotationRequest) (*admin.ResumeRotationResponse, error) {
+func (UnimplementedTrustServer) ResumeRotation(context.Context, *adminpb.ResumeRotationRequest) (*adminpb.ResumeRotationResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method ResumeRotation not implemented")
 }
-func (UnimplementedTrustServer) AbortRotation(context.Context, *admin.AbortRotationRequest) (*admin.AbortRotationResponse, error) {
+func (UnimplementedTrustServer) AbortRotation(context.Context, *adminpb.AbortRotationRequest) (*adminpb.AbortRotationResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method AbortRotation not implemented")
 }
-func (UnimplementedTrustServer) Audit(context.Context, *admin.AuditRequest) (*admin.AuditResponse, error) {
+func (UnimplementedTrustServer) Audit(context.Context, *adminpb.AuditRequest) (*adminpb.AuditResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method Audit not implemented")
 }
-func (UnimplementedTrustServer) BackupAuthority(context.Context, *admin.BackupAuthorityRequest) (*admin.BackupAuthorityResponse, error) {
+func (UnimplementedTrustServer) BackupAuthority(context.Context, *adminpb.BackupAuthorityRequest) (*adminpb.BackupAuthorityResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method BackupAuthority not implemented")
 }
-func (UnimplementedTrustServer) RenewRecovery(context.Context, *admin.RenewRecoveryRequest) (*admin.RenewRecoveryResponse, error) {
+func (UnimplementedTrustServer) RenewRecovery(context.Context, *adminpb.RenewRecoveryRequest) (*adminpb.RenewRecoveryResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method RenewRecovery not implemented")
 }
-func (UnimplementedTrustServer) RestoreAuthority(context.Context, *admin.RestoreAuthorityRequest) (*admin.RestoreAuthorityResponse, error) {
+func (UnimplementedTrustServer) RestoreAuthority(context.Context, *adminpb.RestoreAuthorityRequest) (*adminpb.RestoreAuthorityResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method RestoreAuthority not implemented")
 }
-func (UnimplementedTrustServer) TrustBundle(context.Context, *admin.TrustBundleRequest) (*admin.TrustBundleResponse, error) {
+func (UnimplementedTrustServer) TrustBundle(context.Context, *adminpb.TrustBundleRequest) (*adminpb.TrustBundleResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method TrustBundle not implemented")
 }
-func (UnimplementedTrustServer) MakeLink(context.Context, *admin.MakeLinkRequest) (*admin.Link, error) {
+func (UnimplementedTrustServer) MakeLink(context.Context, *adminpb.MakeLinkRequest) (*adminpb.Link, error) {
 	return nil, status.Error(codes.Unimplemented, "method MakeLink not implemented")
 }
-func (UnimplementedTrustServer) ListLinks(context.Context, *admin.ListLinksRequest) (*admin.ListLinksResponse, error) {
+func (UnimplementedTrustServer) ListLinks(context.Context, *adminpb.ListLinksRequest) (*adminpb.ListLinksResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method ListLinks not implemented")
 }
-func (UnimplementedTrustServer) AcceptLink(context.Context, *admin.AcceptLinkRequest) (*admin.Link, error) {
+func (UnimplementedTrustServer) AcceptLink(context.Context, *adminpb.AcceptLinkRequest) (*adminpb.Link, error) {
 	return nil, status.Error(codes.Unimplemented, "method AcceptLink not implemented")
 }
-func (UnimplementedTrustServer) RemoveLink(context.Context, *admin.RemoveLinkRequest) (*admin.Link, error) {
+func (UnimplementedTrustServer) RemoveLink(context.Context, *adminpb.RemoveLinkRequest) (*adminpb.Link, error) {
 	return nil, status.Error(codes.Unimplemented, "method RemoveLink not implemented")
 }
-func (UnimplementedTrustServer) ServeBundle(context.Context, *admin.ServeBundleRequest) (*admin.Link, error) {
+func (UnimplementedTrustServer) ServeBundle(context.Context, *adminpb.ServeBundleRequest) (*adminpb.Link, error) {
 	return nil, status.Error(codes.Unimplemented, "method ServeBundle not implemented")
 }
 func (UnimplementedTrustServer) mustEmbedUnimplementedTrustServer() {}
@@ -2019,7 +2019,7 @@ func RegisterTrustServer(s grpc.ServiceRegistrar, srv TrustServer) {
 }
 
 func _Trust_TrustStatus_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
-	in := new(admin.TrustStatusRequest)
+	in := new(adminpb.TrustStatusRequest)
 	if err := dec(in); err != nil {
 		return nil, err
 	}
@@ -2031,13 +2031,13 @@ func _Trust_TrustStatus_Handler(srv interface{}, ctx context.Context, dec func(i
 		FullMethod: Trust_TrustStatus_FullMethodName,
 	}
 	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
-		return srv.(TrustServer).TrustStatus(ctx, req.(*admin.TrustStatusRequest))
+		return srv.(TrustServer).TrustStatus(ctx, req.(*adminpb.TrustStatusRequest))
 	}
 	return interceptor(ctx, in, info, handler)
 }
 
 func _Trust_VerifyTrust_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
-	in := new(admin.VerifyTrustRequest)
+	in := new(adminpb.VerifyTrustRequest)
 	if err := dec(in); err != nil {
 		return nil, err
 	}
@@ -2049,13 +2049,13 @@ func _Trust_VerifyTrust_Handler(srv interface{}, ctx context.Context, dec func(i
 		FullMethod: Trust_VerifyTrust_FullMethodName,
 	}
 	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
-		return srv.(TrustServer).VerifyTrust(ctx, req.(*admin.VerifyTrustRequest))
+		return srv.(TrustServer).VerifyTrust(ctx, req.(*adminpb.VerifyTrustRequest))
 	}
 	return interceptor(ctx, in, info, handler)
 }
 
 func _Trust_RotateRoot_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
-	in := new(admin.RotateRootRequest)
+	in := new(adminpb.RotateRootRequest)
 	if err := dec(in); err != nil {
 		return nil, err
 	}
@@ -2067,13 +2067,13 @@ func _Trust_RotateRoot_Handler(srv interface{}, ctx context.Context, dec func(in
 		FullMethod: Trust_RotateRoot_FullMethodName,
 	}
 	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
-		return srv.(TrustServer).RotateRoot(ctx, req.(*admin.RotateRootRequest))
+		return srv.(TrustServer).RotateRoot(ctx, req.(*adminpb.RotateRootRequest))
 	}
 	return interceptor(ctx, in, info, handler)
 }
 
 func _Trust_ResumeRotation_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
-	in := new(admin.ResumeRotationRequest)
+	in := new(adminpb.ResumeRotationRequest)
 	if err := dec(in); err != nil {
 		return nil, err
 	}
@@ -2085,13 +2085,13 @@ func _Trust_ResumeRotation_Handler(srv interface{}, ctx context.Context, dec fun
 		FullMethod: Trust_ResumeRotation_FullMethodName,
 	}
 	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
-		return srv.(TrustServer).ResumeRotation(ctx, req.(*admin.ResumeRotationRequest))
+		return srv.(TrustServer).ResumeRotation(ctx, req.(*adminpb.ResumeRotationRequest))
 	}
 	return interceptor(ctx, in, info, handler)
 }
 
 func _Trust_AbortRotation_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
-	in := new(admin.AbortRotationRequest)
+	in := new(adminpb.AbortRotationRequest)
 	if err := dec(in); err != nil {
 		return nil, err
 	}
@@ -2103,13 +2103,13 @@ func _Trust_AbortRotation_Handler(srv interface{}, ctx context.Context, dec func
 		FullMethod: Trust_AbortRotation_FullMethodName,
 	}
 	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
-		return srv.(TrustServer).AbortRotation(ctx, req.(*admin.AbortRotationRequest))
+		return srv.(TrustServer).AbortRotation(ctx, req.(*adminpb.AbortRotationRequest))
 	}
 	return interceptor(ctx, in, info, handler)
 }
 
 func _Trust_Audit_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
-	in := new(admin.AuditRequest)
+	in := new(adminpb.AuditRequest)
 	if err := dec(in); err != nil {
 		return nil, err
 	}
@@ -2121,13 +2121,13 @@ func _Trust_Audit_Handler(srv interface{}, ctx context.Context, dec func(interfa
 		FullMethod: Trust_Audit_FullMethodName,
 	}
 	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
-		return srv.(TrustServer).Audit(ctx, req.(*admin.AuditRequest))
+		return srv.(TrustServer).Audit(ctx, req.(*adminpb.AuditRequest))
 	}
 	return interceptor(ctx, in, info, handler)
 }
 
 func _Trust_BackupAuthority_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
-	in := new(admin.BackupAuthorityRequest)
+	in := new(adminpb.BackupAuthorityRequest)
 	if err := dec(in); err != nil {
 		return nil, err
 	}
@@ -2139,13 +2139,13 @@ func _Trust_BackupAuthority_Handler(srv interface{}, ctx context.Context, dec fu
 		FullMethod: Trust_BackupAuthority_FullMethodName,
 	}
 	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
-		return srv.(TrustServer).BackupAuthority(ctx, req.(*admin.BackupAuthorityRequest))
+		return srv.(TrustServer).BackupAuthority(ctx, req.(*adminpb.BackupAuthorityRequest))
 	}
 	return interceptor(ctx, in, info, handler)
 }
 
 func _Trust_RenewRecovery_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
-	in := new(admin.RenewRecoveryRequest)
+	in := new(adminpb.RenewRecoveryRequest)
 	if err := dec(in); err != nil {
 		return nil, err
 	}
@@ -2157,13 +2157,13 @@ func _Trust_RenewRecovery_Handler(srv interface{}, ctx context.Context, dec func
 		FullMethod: Trust_RenewRecovery_FullMethodName,
 	}
 	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
-		return srv.(TrustServer).RenewRecovery(ctx, req.(*admin.RenewRecoveryRequest))
+		return srv.(TrustServer).RenewRecovery(ctx, req.(*adminpb.RenewRecoveryRequest))
 	}
 	return interceptor(ctx, in, info, handler)
 }
 
 func _Trust_RestoreAuthority_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
-	in := new(admin.RestoreAuthorityRequest)
+	in := new(adminpb.RestoreAuthorityRequest)
 	if err := dec(in); err != nil {
 		return nil, err
 	}
@@ -2175,13 +2175,13 @@ func _Trust_RestoreAuthority_Handler(srv interface{}, ctx context.Context, dec f
 		FullMethod: Trust_RestoreAuthority_FullMethodName,
 	}
 	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
-		return srv.(TrustServer).RestoreAuthority(ctx, req.(*admin.RestoreAuthorityRequest))
+		return srv.(TrustServer).RestoreAuthority(ctx, req.(*adminpb.RestoreAuthorityRequest))
 	}
 	return interceptor(ctx, in, info, handler)
 }
 
 func _Trust_TrustBundle_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
-	in := new(admin.TrustBundleRequest)
+	in := new(adminpb.TrustBundleRequest)
 	if err := dec(in); err != nil {
 		return nil, err
 	}
@@ -2193,13 +2193,13 @@ func _Trust_TrustBundle_Handler(srv interface{}, ctx context.Context, dec func(i
 		FullMethod: Trust_TrustBundle_FullMethodName,
 	}
 	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
-		return srv.(TrustServer).TrustBundle(ctx, req.(*admin.TrustBundleRequest))
+		return srv.(TrustServer).TrustBundle(ctx, req.(*adminpb.TrustBundleRequest))
 	}
 	return interceptor(ctx, in, info, handler)
 }
 
 func _Trust_MakeLink_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
-	in := new(admin.MakeLinkRequest)
+	in := new(adminpb.MakeLinkRequest)
 	if err := dec(in); err != nil {
 		return nil, err
 	}
@@ -2211,13 +2211,13 @@ func _Trust_MakeLink_Handler(srv interface{}, ctx context.Context, dec func(inte
 		FullMethod: Trust_MakeLink_FullMethodName,
 	}
 	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
-		return srv.(TrustServer).MakeLink(ctx, req.(*admin.MakeLinkRequest))
+		return srv.(TrustServer).MakeLink(ctx, req.(*adminpb.MakeLinkRequest))
 	}
 	return interceptor(ctx, in, info, handler)
 }
 
 func _Trust_ListLinks_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
-	in := new(admin.ListLinksRequest)
+	in := new(adminpb.ListLinksRequest)
 	if err := dec(in); err != nil {
 		return nil, err
 	}
@@ -2229,13 +2229,13 @@ func _Trust_ListLinks_Handler(srv interface{}, ctx context.Context, dec func(int
 		FullMethod: Trust_ListLinks_FullMethodName,
 	}
 	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
-		return srv.(TrustServer).ListLinks(ctx, req.(*admin.ListLinksRequest))
+		return srv.(TrustServer).ListLinks(ctx, req.(*adminpb.ListLinksRequest))
 	}
 	return interceptor(ctx, in, info, handler)
 }
 
 func _Trust_AcceptLink_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
-	in := new(admin.AcceptLinkRequest)
+	in := new(adminpb.AcceptLinkRequest)
 	if err := dec(in); err != nil {
 		return nil, err
 	}
@@ -2247,13 +2247,13 @@ func _Trust_AcceptLink_Handler(srv interface{}, ctx context.Context, dec func(in
 		FullMethod: Trust_AcceptLink_FullMethodName,
 	}
 	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
-		return srv.(TrustServer).AcceptLink(ctx, req.(*admin.AcceptLinkRequest))
+		return srv.(TrustServer).AcceptLink(ctx, req.(*adminpb.AcceptLinkRequest))
 	}
 	return interceptor(ctx, in, info, handler)
 }
 
 func _Trust_RemoveLink_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
-	in := new(admin.RemoveLinkRequest)
+	in := new(adminpb.RemoveLinkRequest)
 	if err := dec(in); err != nil {
 		return nil, err
 	}
@@ -2265,13 +2265,13 @@ func _Trust_RemoveLink_Handler(srv interface{}, ctx context.Context, dec func(in
 		FullMethod: Trust_RemoveLink_FullMethodName,
 	}
 	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
-		return srv.(TrustServer).RemoveLink(ctx, req.(*admin.RemoveLinkRequest))
+		return srv.(TrustServer).RemoveLink(ctx, req.(*adminpb.RemoveLinkRequest))
 	}
 	return interceptor(ctx, in, info, handler)
 }
 
 func _Trust_ServeBundle_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
-	in := new(admin.ServeBundleRequest)
+	in := new(adminpb.ServeBundleRequest)
 	if err := dec(in); err != nil {
 		return nil, err
 	}
@@ -2283,7 +2283,7 @@ func _Trust_ServeBundle_Handler(srv interface{}, ctx context.Context, dec func(i
 		FullMethod: Trust_ServeBundle_FullMethodName,
 	}
 	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
-		return srv.(TrustServer).ServeBundle(ctx, req.(*admin.ServeBundleRequest))
+		return srv.(TrustServer).ServeBundle(ctx, req.(*adminpb.ServeBundleRequest))
 	}
 	return interceptor(ctx, in, info, handler)
 }
@@ -2372,9 +2372,9 @@ const (
 //
 // Secrets keeps the certificates that gateways show to callers from outside.
 type SecretsClient interface {
-	CreateSecret(ctx context.Context, in *admin.CreateSecretRequest, opts ...grpc.CallOption) (*admin.Secret, error)
-	ListSecrets(ctx context.Context, in *admin.ListSecretsRequest, opts ...grpc.CallOption) (*admin.ListSecretsResponse, error)
-	DeleteSecret(ctx context.Context, in *admin.DeleteSecretRequest, opts ...grpc.CallOption) (*admin.DeleteSecretResponse, error)
+	CreateSecret(ctx context.Context, in *adminpb.CreateSecretRequest, opts ...grpc.CallOption) (*adminpb.Secret, error)
+	ListSecrets(ctx context.Context, in *adminpb.ListSecretsRequest, opts ...grpc.CallOption) (*adminpb.ListSecretsResponse, error)
+	DeleteSecret(ctx context.Context, in *adminpb.DeleteSecretRequest, opts ...grpc.CallOption) (*adminpb.DeleteSecretResponse, error)
 }
 
 type secretsClient struct {
@@ -2385,9 +2385,9 @@ func NewSecretsClient(cc grpc.ClientConnInterface) SecretsClient {
 	return &secretsClient{cc}
 }
 
-func (c *secretsClient) CreateSecret(ctx context.Context, in *admin.CreateSecretRequest, opts ...grpc.CallOption) (*admin.Secret, error) {
+func (c *secretsClient) CreateSecret(ctx context.Context, in *adminpb.CreateSecretRequest, opts ...grpc.CallOption) (*adminpb.Secret, error) {
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
-	out := new(admin.Secret)
+	out := new(adminpb.Secret)
 	err := c.cc.Invoke(ctx, Secrets_CreateSecret_FullMethodName, in, out, cOpts...)
 	if err != nil {
 		return nil, err
@@ -2395,9 +2395,9 @@ func (c *secretsClient) CreateSecret(ctx context.Context, in *admin.CreateSecret
 	return out, nil
 }
 
-func (c *secretsClient) ListSecrets(ctx context.Context, in *admin.ListSecretsRequest, opts ...grpc.CallOption) (*admin.ListSecretsResponse, error) {
+func (c *secretsClient) ListSecrets(ctx context.Context, in *adminpb.ListSecretsRequest, opts ...grpc.CallOption) (*adminpb.ListSecretsResponse, error) {
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
-	out := new(admin.ListSecretsResponse)
+	out := new(adminpb.ListSecretsResponse)
 	err := c.cc.Invoke(ctx, Secrets_ListSecrets_FullMethodName, in, out, cOpts...)
 	if err != nil {
 		return nil, err
@@ -2405,9 +2405,9 @@ func (c *secretsClient) ListSecrets(ctx context.Context, in *admin.ListSecretsRe
 	return out, nil
 }
 
-func (c *secretsClient) DeleteSecret(ctx context.Context, in *admin.DeleteSecretRequest, opts ...grpc.CallOption) (*admin.DeleteSecretResponse, error) {
+func (c *secretsClient) DeleteSecret(ctx context.Context, in *adminpb.DeleteSecretRequest, opts ...grpc.CallOption) (*adminpb.DeleteSecretResponse, error) {
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
-	out := new(admin.DeleteSecretResponse)
+	out := new(adminpb.DeleteSecretResponse)
 	err := c.cc.Invoke(ctx, Secrets_DeleteSecret_FullMethodName, in, out, cOpts...)
 	if err != nil {
 		return nil, err
@@ -2421,9 +2421,9 @@ func (c *secretsClient) DeleteSecret(ctx context.Context, in *admin.DeleteSecret
 //
 // Secrets keeps the certificates that gateways show to callers from outside.
 type SecretsServer interface {
-	CreateSecret(context.Context, *admin.CreateSecretRequest) (*admin.Secret, error)
-	ListSecrets(context.Context, *admin.ListSecretsRequest) (*admin.ListSecretsResponse, error)
-	DeleteSecret(context.Context, *admin.DeleteSecretRequest) (*admin.DeleteSecretResponse, error)
+	CreateSecret(context.Context, *adminpb.CreateSecretRequest) (*adminpb.Secret, error)
+	ListSecrets(context.Context, *adminpb.ListSecretsRequest) (*adminpb.ListSecretsResponse, error)
+	DeleteSecret(context.Context, *adminpb.DeleteSecretRequest) (*adminpb.DeleteSecretResponse, error)
 	mustEmbedUnimplementedSecretsServer()
 }
 
@@ -2434,13 +2434,13 @@ type SecretsServer interface {
 // pointer dereference when methods are called.
 type UnimplementedSecretsServer struct{}
 
-func (UnimplementedSecretsServer) CreateSecret(context.Context, *admin.CreateSecretRequest) (*admin.Secret, error) {
+func (UnimplementedSecretsServer) CreateSecret(context.Context, *adminpb.CreateSecretRequest) (*adminpb.Secret, error) {
 	return nil, status.Error(codes.Unimplemented, "method CreateSecret not implemented")
 }
-func (UnimplementedSecretsServer) ListSecrets(context.Context, *admin.ListSecretsRequest) (*admin.ListSecretsResponse, error) {
+func (UnimplementedSecretsServer) ListSecrets(context.Context, *adminpb.ListSecretsRequest) (*adminpb.ListSecretsResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method ListSecrets not implemented")
 }
-func (UnimplementedSecretsServer) DeleteSecret(context.Context, *admin.DeleteSecretRequest) (*admin.DeleteSecretResponse, error) {
+func (UnimplementedSecretsServer) DeleteSecret(context.Context, *adminpb.DeleteSecretRequest) (*adminpb.DeleteSecretResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method DeleteSecret not implemented")
 }
 func (UnimplementedSecretsServer) mustEmbedUnimplementedSecretsServer() {}
@@ -2465,7 +2465,7 @@ func RegisterSecretsServer(s grpc.ServiceRegistrar, srv SecretsServer) {
 }
 
 func _Secrets_CreateSecret_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
-	in := new(admin.CreateSecretRequest)
+	in := new(adminpb.CreateSecretRequest)
 	if err := dec(in); err != nil {
 		return nil, err
 	}
@@ -2477,13 +2477,13 @@ func _Secrets_CreateSecret_Handler(srv interface{}, ctx context.Context, dec fun
 		FullMethod: Secrets_CreateSecret_FullMethodName,
 	}
 	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
-		return srv.(SecretsServer).CreateSecret(ctx, req.(*admin.CreateSecretRequest))
+		return srv.(SecretsServer).CreateSecret(ctx, req.(*adminpb.CreateSecretRequest))
 	}
 	return interceptor(ctx, in, info, handler)
 }
 
 func _Secrets_ListSecrets_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
-	in := new(admin.ListSecretsRequest)
+	in := new(adminpb.ListSecretsRequest)
 	if err := dec(in); err != nil {
 		return nil, err
 	}
@@ -2495,13 +2495,13 @@ func _Secrets_ListSecrets_Handler(srv interface{}, ctx context.Context, dec func
 		FullMethod: Secrets_ListSecrets_FullMethodName,
 	}
 	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
-		return srv.(SecretsServer).ListSecrets(ctx, req.(*admin.ListSecretsRequest))
+		return srv.(SecretsServer).ListSecrets(ctx, req.(*adminpb.ListSecretsRequest))
 	}
 	return interceptor(ctx, in, info, handler)
 }
 
 func _Secrets_DeleteSecret_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
-	in := new(admin.DeleteSecretRequest)
+	in := new(adminpb.DeleteSecretRequest)
 	if err := dec(in); err != nil {
 		return nil, err
 	}
@@ -2513,7 +2513,7 @@ func _Secrets_DeleteSecret_Handler(srv interface{}, ctx context.Context, dec fun
 		FullMethod: Secrets_DeleteSecret_FullMethodName,
 	}
 	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
-		return srv.(SecretsServer).DeleteSecret(ctx, req.(*admin.DeleteSecretRequest))
+		return srv.(SecretsServer).DeleteSecret(ctx, req.(*adminpb.DeleteSecretRequest))
 	}
 	return interceptor(ctx, in, info, handler)
 }
@@ -2553,7 +2553,7 @@ const (
 // Program is about the control plane as a program.
 type ProgramClient interface {
 	// LogLevels shows what each subsystem logs, and changes it until the next start.
-	LogLevels(ctx context.Context, in *admin.LogLevelsRequest, opts ...grpc.CallOption) (*admin.LogLevelsResponse, error)
+	LogLevels(ctx context.Context, in *adminpb.LogLevelsRequest, opts ...grpc.CallOption) (*adminpb.LogLevelsResponse, error)
 }
 
 type programClient struct {
@@ -2564,9 +2564,9 @@ func NewProgramClient(cc grpc.ClientConnInterface) ProgramClient {
 	return &programClient{cc}
 }
 
-func (c *programClient) LogLevels(ctx context.Context, in *admin.LogLevelsRequest, opts ...grpc.CallOption) (*admin.LogLevelsResponse, error) {
+func (c *programClient) LogLevels(ctx context.Context, in *adminpb.LogLevelsRequest, opts ...grpc.CallOption) (*adminpb.LogLevelsResponse, error) {
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
-	out := new(admin.LogLevelsResponse)
+	out := new(adminpb.LogLevelsResponse)
 	err := c.cc.Invoke(ctx, Program_LogLevels_FullMethodName, in, out, cOpts...)
 	if err != nil {
 		return nil, err
@@ -2581,7 +2581,7 @@ func (c *programClient) LogLevels(ctx context.Context, in *admin.LogLevelsReques
 // Program is about the control plane as a program.
 type ProgramServer interface {
 	// LogLevels shows what each subsystem logs, and changes it until the next start.
-	LogLevels(context.Context, *admin.LogLevelsRequest) (*admin.LogLevelsResponse, error)
+	LogLevels(context.Context, *adminpb.LogLevelsRequest) (*adminpb.LogLevelsResponse, error)
 	mustEmbedUnimplementedProgramServer()
 }
 
@@ -2592,7 +2592,7 @@ type ProgramServer interface {
 // pointer dereference when methods are called.
 type UnimplementedProgramServer struct{}
 
-func (UnimplementedProgramServer) LogLevels(context.Context, *admin.LogLevelsRequest) (*admin.LogLevelsResponse, error) {
+func (UnimplementedProgramServer) LogLevels(context.Context, *adminpb.LogLevelsRequest) (*adminpb.LogLevelsResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method LogLevels not implemented")
 }
 func (UnimplementedProgramServer) mustEmbedUnimplementedProgramServer() {}
@@ -2617,7 +2617,7 @@ func RegisterProgramServer(s grpc.ServiceRegistrar, srv ProgramServer) {
 }
 
 func _Program_LogLevels_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
-	in := new(admin.LogLevelsRequest)
+	in := new(adminpb.LogLevelsRequest)
 	if err := dec(in); err != nil {
 		return nil, err
 	}
@@ -2629,7 +2629,7 @@ func _Program_LogLevels_Handler(srv interface{}, ctx context.Context, dec func(i
 		FullMethod: Program_LogLevels_FullMethodName,
 	}
 	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
-		return srv.(ProgramServer).LogLevels(ctx, req.(*admin.LogLevelsRequest))
+		return srv.(ProgramServer).LogLevels(ctx, req.(*adminpb.LogLevelsRequest))
 	}
 	return interceptor(ctx, in, info, handler)
 }
@@ -2662,9 +2662,9 @@ const (
 //
 // Observers gives programs elsewhere credentials to read telemetry.
 type ObserversClient interface {
-	IssueCredential(ctx context.Context, in *admin.IssueCredentialRequest, opts ...grpc.CallOption) (*admin.IssueCredentialResponse, error)
-	ListCredentials(ctx context.Context, in *admin.ListCredentialsRequest, opts ...grpc.CallOption) (*admin.ListCredentialsResponse, error)
-	RevokeCredential(ctx context.Context, in *admin.RevokeCredentialRequest, opts ...grpc.CallOption) (*admin.RevokeCredentialResponse, error)
+	IssueCredential(ctx context.Context, in *adminpb.IssueCredentialRequest, opts ...grpc.CallOption) (*adminpb.IssueCredentialResponse, error)
+	ListCredentials(ctx context.Context, in *adminpb.ListCredentialsRequest, opts ...grpc.CallOption) (*adminpb.ListCredentialsResponse, error)
+	RevokeCredential(ctx context.Context, in *adminpb.RevokeCredentialRequest, opts ...grpc.CallOption) (*adminpb.RevokeCredentialResponse, error)
 }
 
 type observersClient struct {
@@ -2675,9 +2675,9 @@ func NewObserversClient(cc grpc.ClientConnInterface) ObserversClient {
 	return &observersClient{cc}
 }
 
-func (c *observersClient) IssueCredential(ctx context.Context, in *admin.IssueCredentialRequest, opts ...grpc.CallOption) (*admin.IssueCredentialResponse, error) {
+func (c *observersClient) IssueCredential(ctx context.Context, in *adminpb.IssueCredentialRequest, opts ...grpc.CallOption) (*adminpb.IssueCredentialResponse, error) {
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
-	out := new(admin.IssueCredentialResponse)
+	out := new(adminpb.IssueCredentialResponse)
 	err := c.cc.Invoke(ctx, Observers_IssueCredential_FullMethodName, in, out, cOpts...)
 	if err != nil {
 		return nil, err
@@ -2685,9 +2685,9 @@ func (c *observersClient) IssueCredential(ctx context.Context, in *admin.IssueCr
 	return out, nil
 }
 
-func (c *observersClient) ListCredentials(ctx context.Context, in *admin.ListCredentialsRequest, opts ...grpc.CallOption) (*admin.ListCredentialsResponse, error) {
+func (c *observersClient) ListCredentials(ctx context.Context, in *adminpb.ListCredentialsRequest, opts ...grpc.CallOption) (*adminpb.ListCredentialsResponse, error) {
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
-	out := new(admin.ListCredentialsResponse)
+	out := new(adminpb.ListCredentialsResponse)
 	err := c.cc.Invoke(ctx, Observers_ListCredentials_FullMethodName, in, out, cOpts...)
 	if err != nil {
 		return nil, err
@@ -2695,9 +2695,9 @@ func (c *observersClient) ListCredentials(ctx context.Context, in *admin.ListCre
 	return out, nil
 }
 
-func (c *observersClient) RevokeCredential(ctx context.Context, in *admin.RevokeCredentialRequest, opts ...grpc.CallOption) (*admin.RevokeCredentialResponse, error) {
+func (c *observersClient) RevokeCredential(ctx context.Context, in *adminpb.RevokeCredentialRequest, opts ...grpc.CallOption) (*adminpb.RevokeCredentialResponse, error) {
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
-	out := new(admin.RevokeCredentialResponse)
+	out := new(adminpb.RevokeCredentialResponse)
 	err := c.cc.Invoke(ctx, Observers_RevokeCredential_FullMethodName, in, out, cOpts...)
 	if err != nil {
 		return nil, err
@@ -2711,9 +2711,9 @@ func (c *observersClient) RevokeCredential(ctx context.Context, in *admin.Revoke
 //
 // Observers gives programs elsewhere credentials to read telemetry.
 type ObserversServer interface {
-	IssueCredential(context.Context, *admin.IssueCredentialRequest) (*admin.IssueCredentialResponse, error)
-	ListCredentials(context.Context, *admin.ListCredentialsRequest) (*admin.ListCredentialsResponse, error)
-	RevokeCredential(context.Context, *admin.RevokeCredentialRequest) (*admin.RevokeCredentialResponse, error)
+	IssueCredential(context.Context, *adminpb.IssueCredentialRequest) (*adminpb.IssueCredentialResponse, error)
+	ListCredentials(context.Context, *adminpb.ListCredentialsRequest) (*adminpb.ListCredentialsResponse, error)
+	RevokeCredential(context.Context, *adminpb.RevokeCredentialRequest) (*adminpb.RevokeCredentialResponse, error)
 	mustEmbedUnimplementedObserversServer()
 }
 
@@ -2724,13 +2724,13 @@ type ObserversServer interface {
 // pointer dereference when methods are called.
 type UnimplementedObserversServer struct{}
 
-func (UnimplementedObserversServer) IssueCredential(context.Context, *admin.IssueCredentialRequest) (*admin.IssueCredentialResponse, error) {
+func (UnimplementedObserversServer) IssueCredential(context.Context, *adminpb.IssueCredentialRequest) (*adminpb.IssueCredentialResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method IssueCredential not implemented")
 }
-func (UnimplementedObserversServer) ListCredentials(context.Context, *admin.ListCredentialsRequest) (*admin.ListCredentialsResponse, error) {
+func (UnimplementedObserversServer) ListCredentials(context.Context, *adminpb.ListCredentialsRequest) (*adminpb.ListCredentialsResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method ListCredentials not implemented")
 }
-func (UnimplementedObserversServer) RevokeCredential(context.Context, *admin.RevokeCredentialRequest) (*admin.RevokeCredentialResponse, error) {
+func (UnimplementedObserversServer) RevokeCredential(context.Context, *adminpb.RevokeCredentialRequest) (*adminpb.RevokeCredentialResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method RevokeCredential not implemented")
 }
 func (UnimplementedObserversServer) mustEmbedUnimplementedObserversServer() {}
@@ -2755,7 +2755,7 @@ func RegisterObserversServer(s grpc.ServiceRegistrar, srv ObserversServer) {
 }
 
 func _Observers_IssueCredential_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
-	in := new(admin.IssueCredentialRequest)
+	in := new(adminpb.IssueCredentialRequest)
 	if err := dec(in); err != nil {
 		return nil, err
 	}
@@ -2767,13 +2767,13 @@ func _Observers_IssueCredential_Handler(srv interface{}, ctx context.Context, de
 		FullMethod: Observers_IssueCredential_FullMethodName,
 	}
 	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
-		return srv.(ObserversServer).IssueCredential(ctx, req.(*admin.IssueCredentialRequest))
+		return srv.(ObserversServer).IssueCredential(ctx, req.(*adminpb.IssueCredentialRequest))
 	}
 	return interceptor(ctx, in, info, handler)
 }
 
 func _Observers_ListCredentials_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
-	in := new(admin.ListCredentialsRequest)
+	in := new(adminpb.ListCredentialsRequest)
 	if err := dec(in); err != nil {
 		return nil, err
 	}
@@ -2785,13 +2785,13 @@ func _Observers_ListCredentials_Handler(srv interface{}, ctx context.Context, de
 		FullMethod: Observers_ListCredentials_FullMethodName,
 	}
 	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
-		return srv.(ObserversServer).ListCredentials(ctx, req.(*admin.ListCredentialsRequest))
+		return srv.(ObserversServer).ListCredentials(ctx, req.(*adminpb.ListCredentialsRequest))
 	}
 	return interceptor(ctx, in, info, handler)
 }
 
 func _Observers_RevokeCredential_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
-	in := new(admin.RevokeCredentialRequest)
+	in := new(adminpb.RevokeCredentialRequest)
 	if err := dec(in); err != nil {
 		return nil, err
 	}
@@ -2803,7 +2803,7 @@ func _Observers_RevokeCredential_Handler(srv interface{}, ctx context.Context, d
 		FullMethod: Observers_RevokeCredential_FullMethodName,
 	}
 	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
-		return srv.(ObserversServer).RevokeCredential(ctx, req.(*admin.RevokeCredentialRequest))
+		return srv.(ObserversServer).RevokeCredential(ctx, req.(*adminpb.RevokeCredentialRequest))
 	}
 	return interceptor(ctx, in, info, handler)
 }

@@ -74,7 +74,7 @@ const file_api_rpc_adminrpc_gateways_proto_rawDesc = "" +
 	"\x10GatewayAddresses\x12\x1c\n" +
 	"\taddresses\x18\x01 \x03(\tR\taddresses2a\n" +
 	"\bGateways\x12U\n" +
-	"\vSetGateways\x12\".isthmus.admin.v1.GatewayAddresses\x1a\".isthmus.admin.v1.GatewayAddressesB/Z-isthmus.dev/isthmus/api/rpc/adminrpc;adminrpcb\x06proto3"
+	"\vSetGateways\x12\".isthmus.admin.v1.GatewayAddresses\x1a\".isthmus.admin.v1.GatewayAddressesB&Z$isthmus.dev/isthmus/api/rpc/adminrpcb\x06proto3"
 
 var (
 	file_api_rpc_adminrpc_gateways_proto_rawDescOnce sync.Once

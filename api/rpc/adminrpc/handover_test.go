@@ -13,7 +13,7 @@ import (
 	"google.golang.org/grpc/metadata"
 	"google.golang.org/protobuf/proto"
 
-	"isthmus.dev/isthmus/api/admin"
+	"isthmus.dev/isthmus/api/adminpb"
 )
 
 // handing hands over what it is asked to delete.
@@ -22,15 +22,15 @@ type handing struct {
 	refused error
 }
 
-func (h handing) Delete(ctx context.Context, q *admin.DeleteRequest) (*admin.DeleteResponse, error) {
+func (h handing) Delete(ctx context.Context, q *adminpb.DeleteRequest) (*adminpb.DeleteResponse, error) {
 	if h.refused != nil {
 		return nil, h.refused
 	}
-	handed, err := HandOver(ctx, &admin.Write{Kind: "Service", Name: "a"}, &admin.Write{Kind: "Service", Name: "b", Json: []byte{0, 255}, Expect: -1})
+	handed, err := HandOver(ctx, &adminpb.Write{Kind: "Service", Name: "a"}, &adminpb.Write{Kind: "Service", Name: "b", Json: []byte{0, 255}, Expect: -1})
 	if err == nil && !handed {
 		err = errors.New("nobody writes")
 	}
-	return &admin.DeleteResponse{}, err
+	return &adminpb.DeleteResponse{}, err
 }
 
 func TestHandOver(t *testing.T) {
@@ -49,15 +49,15 @@ func TestHandOver(t *testing.T) {
 			t.Fatal(err)
 		}
 		defer conn.Close()
-		_, err = NewConfigClient(conn).Delete(t.Context(), &admin.DeleteRequest{})
+		_, err = NewConfigClient(conn).Delete(t.Context(), &adminpb.DeleteRequest{})
 		return err
 	}
-	var got []*admin.Write
+	var got []*adminpb.Write
 	failed := errors.New("forbidden")
 	taking := func(err error) grpc.DialOption {
-		return TakingOver(func(_ context.Context, writes []*admin.Write) error { got = writes; return err })
+		return TakingOver(func(_ context.Context, writes []*adminpb.Write) error { got = writes; return err })
 	}
-	if err := call(taking(nil)); err != nil || len(got) != 2 || got[0].Name != "a" || !proto.Equal(got[1], &admin.Write{Kind: "Service", Name: "b", Json: []byte{0, 255}, Expect: -1}) {
+	if err := call(taking(nil)); err != nil || len(got) != 2 || got[0].Name != "a" || !proto.Equal(got[1], &adminpb.Write{Kind: "Service", Name: "b", Json: []byte{0, 255}, Expect: -1}) {
 		t.Errorf("handed over: %v, %v", got, err)
 	}
 	if err := call(taking(failed)); !errors.Is(err, failed) {

@@ -5,9 +5,6 @@ import (
 
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/metadata"
-
-	"isthmus.dev/isthmus/internal/rpc/drainadmin"
-	"isthmus.dev/isthmus/internal/rpc/inspectadmin"
 )
 
 // Metadata keys of an Identity. Control planes of earlier releases ignore them.
@@ -45,11 +42,11 @@ var unprivileged = map[string]bool{
 
 	Secrets_ListSecrets_FullMethodName: true, Observers_ListCredentials_FullMethodName: true, Program_LogLevels_FullMethodName: true,
 
-	drainadmin.Drain_DrainStatus_FullMethodName: true,
+	Drain_DrainStatus_FullMethodName: true,
 
-	inspectadmin.Inspection_ServiceAccess_FullMethodName: true, inspectadmin.Inspection_ListWorkloads_FullMethodName: true,
-	inspectadmin.Inspection_ListGatewayObjects_FullMethodName: true, inspectadmin.Inspection_Describe_FullMethodName: true,
-	inspectadmin.Inspection_ServiceChanges_FullMethodName: true,
+	Inspection_ServiceAccess_FullMethodName: true, Inspection_ListWorkloads_FullMethodName: true,
+	Inspection_ListGatewayObjects_FullMethodName: true, Inspection_Describe_FullMethodName: true,
+	Inspection_ServiceChanges_FullMethodName: true,
 
 	Machines_ListMachines_FullMethodName: true, Machines_ListMachineTokens_FullMethodName: true,
 

@@ -9,7 +9,7 @@ package adminrpc
 import (
 	protoreflect "google.golang.org/protobuf/reflect/protoreflect"
 	protoimpl "google.golang.org/protobuf/runtime/protoimpl"
-	admin "isthmus.dev/isthmus/api/admin"
+	adminpb "isthmus.dev/isthmus/api/adminpb"
 	reflect "reflect"
 	unsafe "unsafe"
 )
@@ -25,7 +25,7 @@ var File_api_rpc_adminrpc_machine_proto protoreflect.FileDescriptor
 
 const file_api_rpc_adminrpc_machine_proto_rawDesc = "" +
 	"\n" +
-	"\x1eapi/rpc/adminrpc/machine.proto\x12\x10isthmus.admin.v1\x1a\x15api/admin/admin.proto\x1a\x17api/admin/machine.proto2\x9b\x04\n" +
+	"\x1eapi/rpc/adminrpc/machine.proto\x12\x10isthmus.admin.v1\x1a\x17api/adminpb/admin.proto\x1a\x19api/adminpb/machine.proto2\x9b\x04\n" +
 	"\bMachines\x12o\n" +
 	"\x12CreateMachineToken\x12+.isthmus.admin.v1.CreateMachineTokenRequest\x1a,.isthmus.admin.v1.CreateMachineTokenResponse\x12l\n" +
 	"\x11ListMachineTokens\x12*.isthmus.admin.v1.ListMachineTokensRequest\x1a+.isthmus.admin.v1.ListMachineTokensResponse\x12o\n" +
@@ -41,29 +41,29 @@ const file_api_rpc_adminrpc_machine_proto_rawDesc = "" +
 	"Deregister\x12,.isthmus.admin.v1.DeregisterOnMachineRequest\x1a,.isthmus.admin.v1.DeregisterWorkloadResponse\x12V\n" +
 	"\bUnenroll\x12!.isthmus.admin.v1.UnenrollRequest\x1a'.isthmus.admin.v1.RevokeMachineResponse2x\n" +
 	"\fLocalGateway\x12h\n" +
-	"\x0fRegisterGateway\x12).isthmus.admin.v1.RegisterWorkloadRequest\x1a*.isthmus.admin.v1.RegisterWorkloadResponseB/Z-isthmus.dev/isthmus/api/rpc/adminrpc;adminrpcb\x06proto3"
+	"\x0fRegisterGateway\x12).isthmus.admin.v1.RegisterWorkloadRequest\x1a*.isthmus.admin.v1.RegisterWorkloadResponseB&Z$isthmus.dev/isthmus/api/rpc/adminrpcb\x06proto3"
 
 var file_api_rpc_adminrpc_machine_proto_goTypes = []any{
-	(*admin.CreateMachineTokenRequest)(nil),  // 0: isthmus.admin.v1.CreateMachineTokenRequest
-	(*admin.ListMachineTokensRequest)(nil),   // 1: isthmus.admin.v1.ListMachineTokensRequest
-	(*admin.RevokeMachineTokenRequest)(nil),  // 2: isthmus.admin.v1.RevokeMachineTokenRequest
-	(*admin.ListMachinesRequest)(nil),        // 3: isthmus.admin.v1.ListMachinesRequest
-	(*admin.RevokeMachineRequest)(nil),       // 4: isthmus.admin.v1.RevokeMachineRequest
-	(*admin.EnrollRequest)(nil),              // 5: isthmus.admin.v1.EnrollRequest
-	(*admin.DescribeMachineRequest)(nil),     // 6: isthmus.admin.v1.DescribeMachineRequest
-	(*admin.RegisterOnMachineRequest)(nil),   // 7: isthmus.admin.v1.RegisterOnMachineRequest
-	(*admin.DeregisterOnMachineRequest)(nil), // 8: isthmus.admin.v1.DeregisterOnMachineRequest
-	(*admin.UnenrollRequest)(nil),            // 9: isthmus.admin.v1.UnenrollRequest
-	(*admin.RegisterWorkloadRequest)(nil),    // 10: isthmus.admin.v1.RegisterWorkloadRequest
-	(*admin.CreateMachineTokenResponse)(nil), // 11: isthmus.admin.v1.CreateMachineTokenResponse
-	(*admin.ListMachineTokensResponse)(nil),  // 12: isthmus.admin.v1.ListMachineTokensResponse
-	(*admin.RevokeMachineTokenResponse)(nil), // 13: isthmus.admin.v1.RevokeMachineTokenResponse
-	(*admin.ListMachinesResponse)(nil),       // 14: isthmus.admin.v1.ListMachinesResponse
-	(*admin.RevokeMachineResponse)(nil),      // 15: isthmus.admin.v1.RevokeMachineResponse
-	(*admin.EnrollResponse)(nil),             // 16: isthmus.admin.v1.EnrollResponse
-	(*admin.DescribeMachineResponse)(nil),    // 17: isthmus.admin.v1.DescribeMachineResponse
-	(*admin.RegisterWorkloadResponse)(nil),   // 18: isthmus.admin.v1.RegisterWorkloadResponse
-	(*admin.DeregisterWorkloadResponse)(nil), // 19: isthmus.admin.v1.DeregisterWorkloadResponse
+	(*adminpb.CreateMachineTokenRequest)(nil),  // 0: isthmus.admin.v1.CreateMachineTokenRequest
+	(*adminpb.ListMachineTokensRequest)(nil),   // 1: isthmus.admin.v1.ListMachineTokensRequest
+	(*adminpb.RevokeMachineTokenRequest)(nil),  // 2: isthmus.admin.v1.RevokeMachineTokenRequest
+	(*adminpb.ListMachinesRequest)(nil),        // 3: isthmus.admin.v1.ListMachinesRequest
+	(*adminpb.RevokeMachineRequest)(nil),       // 4: isthmus.admin.v1.RevokeMachineRequest
+	(*adminpb.EnrollRequest)(nil),              // 5: isthmus.admin.v1.EnrollRequest
+	(*adminpb.DescribeMachineRequest)(nil),     // 6: isthmus.admin.v1.DescribeMachineRequest
+	(*adminpb.RegisterOnMachineRequest)(nil),   // 7: isthmus.admin.v1.RegisterOnMachineRequest
+	(*adminpb.DeregisterOnMachineRequest)(nil), // 8: isthmus.admin.v1.DeregisterOnMachineRequest
+	(*adminpb.UnenrollRequest)(nil),            // 9: isthmus.admin.v1.UnenrollRequest
+	(*adminpb.RegisterWorkloadRequest)(nil),    // 10: isthmus.admin.v1.RegisterWorkloadRequest
+	(*adminpb.CreateMachineTokenResponse)(nil), // 11: isthmus.admin.v1.CreateMachineTokenResponse
+	(*adminpb.ListMachineTokensResponse)(nil),  // 12: isthmus.admin.v1.ListMachineTokensResponse
+	(*adminpb.RevokeMachineTokenResponse)(nil), // 13: isthmus.admin.v1.RevokeMachineTokenResponse
+	(*adminpb.ListMachinesResponse)(nil),       // 14: isthmus.admin.v1.ListMachinesResponse
+	(*adminpb.RevokeMachineResponse)(nil),      // 15: isthmus.admin.v1.RevokeMachineResponse
+	(*adminpb.EnrollResponse)(nil),             // 16: isthmus.admin.v1.EnrollResponse
+	(*adminpb.DescribeMachineResponse)(nil),    // 17: isthmus.admin.v1.DescribeMachineResponse
+	(*adminpb.RegisterWorkloadResponse)(nil),   // 18: isthmus.admin.v1.RegisterWorkloadResponse
+	(*adminpb.DeregisterWorkloadResponse)(nil), // 19: isthmus.admin.v1.DeregisterWorkloadResponse
 }
 var file_api_rpc_adminrpc_machine_proto_depIdxs = []int32{
 	0,  // 0: isthmus.admin.v1.Machines.CreateMachineToken:input_type -> isthmus.admin.v1.CreateMachineTokenRequest

@@ -11,7 +11,7 @@ import (
 	grpc "google.golang.org/grpc"
 	codes "google.golang.org/grpc/codes"
 	status "google.golang.org/grpc/status"
-	admin "isthmus.dev/isthmus/api/admin"
+	adminpb "isthmus.dev/isthmus/api/adminpb"
 )
 
 // This is a compile-time assertion to ensure that this generated file
@@ -33,11 +33,11 @@ const (
 //
 // Machines is the administrator's side of enrollment.
 type MachinesClient interface {
-	CreateMachineToken(ctx context.Context, in *admin.CreateMachineTokenRequest, opts ...grpc.CallOption) (*admin.CreateMachineTokenResponse, error)
-	ListMachineTokens(ctx context.Context, in *admin.ListMachineTokensRequest, opts ...grpc.CallOption) (*admin.ListMachineTokensResponse, error)
-	RevokeMachineToken(ctx context.Context, in *admin.RevokeMachineTokenRequest, opts ...grpc.CallOption) (*admin.RevokeMachineTokenResponse, error)
-	ListMachines(ctx context.Context, in *admin.ListMachinesRequest, opts ...grpc.CallOption) (*admin.ListMachinesResponse, error)
-	RevokeMachine(ctx context.Context, in *admin.RevokeMachineRequest, opts ...grpc.CallOption) (*admin.RevokeMachineResponse, error)
+	CreateMachineToken(ctx context.Context, in *adminpb.CreateMachineTokenRequest, opts ...grpc.CallOption) (*adminpb.CreateMachineTokenResponse, error)
+	ListMachineTokens(ctx context.Context, in *adminpb.ListMachineTokensRequest, opts ...grpc.CallOption) (*adminpb.ListMachineTokensResponse, error)
+	RevokeMachineToken(ctx context.Context, in *adminpb.RevokeMachineTokenRequest, opts ...grpc.CallOption) (*adminpb.RevokeMachineTokenResponse, error)
+	ListMachines(ctx context.Context, in *adminpb.ListMachinesRequest, opts ...grpc.CallOption) (*adminpb.ListMachinesResponse, error)
+	RevokeMachine(ctx context.Context, in *adminpb.RevokeMachineRequest, opts ...grpc.CallOption) (*adminpb.RevokeMachineResponse, error)
 }
 
 type machinesClient struct {
@@ -48,9 +48,9 @@ func NewMachinesClient(cc grpc.ClientConnInterface) MachinesClient {
 	return &machinesClient{cc}
 }
 
-func (c *machinesClient) CreateMachineToken(ctx context.Context, in *admin.CreateMachineTokenRequest, opts ...grpc.CallOption) (*admin.CreateMachineTokenResponse, error) {
+func (c *machinesClient) CreateMachineToken(ctx context.Context, in *adminpb.CreateMachineTokenRequest, opts ...grpc.CallOption) (*adminpb.CreateMachineTokenResponse, error) {
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
-	out := new(admin.CreateMachineTokenResponse)
+	out := new(adminpb.CreateMachineTokenResponse)
 	err := c.cc.Invoke(ctx, Machines_CreateMachineToken_FullMethodName, in, out, cOpts...)
 	if err != nil {
 		return nil, err
@@ -58,9 +58,9 @@ func (c *machinesClient) CreateMachineToken(ctx context.Context, in *admin.Creat
 	return out, nil
 }
 
-func (c *machinesClient) ListMachineTokens(ctx context.Context, in *admin.ListMachineTokensRequest, opts ...grpc.CallOption) (*admin.ListMachineTokensResponse, error) {
+func (c *machinesClient) ListMachineTokens(ctx context.Context, in *adminpb.ListMachineTokensRequest, opts ...grpc.CallOption) (*adminpb.ListMachineTokensResponse, error) {
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
-	out := new(admin.ListMachineTokensResponse)
+	out := new(adminpb.ListMachineTokensResponse)
 	err := c.cc.Invoke(ctx, Machines_ListMachineTokens_FullMethodName, in, out, cOpts...)
 	if err != nil {
 		return nil, err
@@ -68,9 +68,9 @@ func (c *machinesClient) ListMachineTokens(ctx context.Context, in *admin.ListMa
 	return out, nil
 }
 
-func (c *machinesClient) RevokeMachineToken(ctx context.Context, in *admin.RevokeMachineTokenRequest, opts ...grpc.CallOption) (*admin.RevokeMachineTokenResponse, error) {
+func (c *machinesClient) RevokeMachineToken(ctx context.Context, in *adminpb.RevokeMachineTokenRequest, opts ...grpc.CallOption) (*adminpb.RevokeMachineTokenResponse, error) {
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
-	out := new(admin.RevokeMachineTokenResponse)
+	out := new(adminpb.RevokeMachineTokenResponse)
 	err := c.cc.Invoke(ctx, Machines_RevokeMachineToken_FullMethodName, in, out, cOpts...)
 	if err != nil {
 		return nil, err
@@ -78,9 +78,9 @@ func (c *machinesClient) RevokeMachineToken(ctx context.Context, in *admin.Revok
 	return out, nil
 }
 
-func (c *machinesClient) ListMachines(ctx context.Context, in *admin.ListMachinesRequest, opts ...grpc.CallOption) (*admin.ListMachinesResponse, error) {
+func (c *machinesClient) ListMachines(ctx context.Context, in *adminpb.ListMachinesRequest, opts ...grpc.CallOption) (*adminpb.ListMachinesResponse, error) {
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
-	out := new(admin.ListMachinesResponse)
+	out := new(adminpb.ListMachinesResponse)
 	err := c.cc.Invoke(ctx, Machines_ListMachines_FullMethodName, in, out, cOpts...)
 	if err != nil {
 		return nil, err
@@ -88,9 +88,9 @@ func (c *machinesClient) ListMachines(ctx context.Context, in *admin.ListMachine
 	return out, nil
 }
 
-func (c *machinesClient) RevokeMachine(ctx context.Context, in *admin.RevokeMachineRequest, opts ...grpc.CallOption) (*admin.RevokeMachineResponse, error) {
+func (c *machinesClient) RevokeMachine(ctx context.Context, in *adminpb.RevokeMachineRequest, opts ...grpc.CallOption) (*adminpb.RevokeMachineResponse, error) {
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
-	out := new(admin.RevokeMachineResponse)
+	out := new(adminpb.RevokeMachineResponse)
 	err := c.cc.Invoke(ctx, Machines_RevokeMachine_FullMethodName, in, out, cOpts...)
 	if err != nil {
 		return nil, err
@@ -104,11 +104,11 @@ func (c *machinesClient) RevokeMachine(ctx context.Context, in *admin.RevokeMach
 //
 // Machines is the administrator's side of enrollment.
 type MachinesServer interface {
-	CreateMachineToken(context.Context, *admin.CreateMachineTokenRequest) (*admin.CreateMachineTokenResponse, error)
-	ListMachineTokens(context.Context, *admin.ListMachineTokensRequest) (*admin.ListMachineTokensResponse, error)
-	RevokeMachineToken(context.Context, *admin.RevokeMachineTokenRequest) (*admin.RevokeMachineTokenResponse, error)
-	ListMachines(context.Context, *admin.ListMachinesRequest) (*admin.ListMachinesResponse, error)
-	RevokeMachine(context.Context, *admin.RevokeMachineRequest) (*admin.RevokeMachineResponse, error)
+	CreateMachineToken(context.Context, *adminpb.CreateMachineTokenRequest) (*adminpb.CreateMachineTokenResponse, error)
+	ListMachineTokens(context.Context, *adminpb.ListMachineTokensRequest) (*adminpb.ListMachineTokensResponse, error)
+	RevokeMachineToken(context.Context, *adminpb.RevokeMachineTokenRequest) (*adminpb.RevokeMachineTokenResponse, error)
+	ListMachines(context.Context, *adminpb.ListMachinesRequest) (*adminpb.ListMachinesResponse, error)
+	RevokeMachine(context.Context, *adminpb.RevokeMachineRequest) (*adminpb.RevokeMachineResponse, error)
 	mustEmbedUnimplementedMachinesServer()
 }
 
@@ -119,19 +119,19 @@ type MachinesServer interface {
 // pointer dereference when methods are called.
 type UnimplementedMachinesServer struct{}
 
-func (UnimplementedMachinesServer) CreateMachineToken(context.Context, *admin.CreateMachineTokenRequest) (*admin.CreateMachineTokenResponse, error) {
+func (UnimplementedMachinesServer) CreateMachineToken(context.Context, *adminpb.CreateMachineTokenRequest) (*adminpb.CreateMachineTokenResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method CreateMachineToken not implemented")
 }
-func (UnimplementedMachinesServer) ListMachineTokens(context.Context, *admin.ListMachineTokensRequest) (*admin.ListMachineTokensResponse, error) {
+func (UnimplementedMachinesServer) ListMachineTokens(context.Context, *adminpb.ListMachineTokensRequest) (*adminpb.ListMachineTokensResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method ListMachineTokens not implemented")
 }
-func (UnimplementedMachinesServer) RevokeMachineToken(context.Context, *admin.RevokeMachineTokenRequest) (*admin.RevokeMachineTokenResponse, error) {
+func (UnimplementedMachinesServer) RevokeMachineToken(context.Context, *adminpb.RevokeMachineTokenRequest) (*adminpb.RevokeMachineTokenResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method RevokeMachineToken not implemented")
 }
-func (UnimplementedMachinesServer) ListMachines(context.Context, *admin.ListMachinesRequest) (*admin.ListMachinesResponse, error) {
+func (UnimplementedMachinesServer) ListMachines(context.Context, *adminpb.ListMachinesRequest) (*adminpb.ListMachinesResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method ListMachines not implemented")
 }
-func (UnimplementedMachinesServer) RevokeMachine(context.Context, *admin.RevokeMachineRequest) (*admin.RevokeMachineResponse, error) {
+func (UnimplementedMachinesServer) RevokeMachine(context.Context, *adminpb.RevokeMachineRequest) (*adminpb.RevokeMachineResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method RevokeMachine not implemented")
 }
 func (UnimplementedMachinesServer) mustEmbedUnimplementedMachinesServer() {}
@@ -156,7 +156,7 @@ func RegisterMachinesServer(s grpc.ServiceRegistrar, srv MachinesServer) {
 }
 
 func _Machines_CreateMachineToken_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
-	in := new(admin.CreateMachineTokenRequest)
+	in := new(adminpb.CreateMachineTokenRequest)
 	if err := dec(in); err != nil {
 		return nil, err
 	}
@@ -168,13 +168,13 @@ func _Machines_CreateMachineToken_Handler(srv interface{}, ctx context.Context, 
 		FullMethod: Machines_CreateMachineToken_FullMethodName,
 	}
 	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
-		return srv.(MachinesServer).CreateMachineToken(ctx, req.(*admin.CreateMachineTokenRequest))
+		return srv.(MachinesServer).CreateMachineToken(ctx, req.(*adminpb.CreateMachineTokenRequest))
 	}
 	return interceptor(ctx, in, info, handler)
 }
 
 func _Machines_ListMachineTokens_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
-	in := new(admin.ListMachineTokensRequest)
+	in := new(adminpb.ListMachineTokensRequest)
 	if err := dec(in); err != nil {
 		return nil, err
 	}
@@ -186,13 +186,13 @@ func _Machines_ListMachineTokens_Handler(srv interface{}, ctx context.Context, d
 		FullMethod: Machines_ListMachineTokens_FullMethodName,
 	}
 	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
-		return srv.(MachinesServer).ListMachineTokens(ctx, req.(*admin.ListMachineTokensRequest))
+		return srv.(MachinesServer).ListMachineTokens(ctx, req.(*adminpb.ListMachineTokensRequest))
 	}
 	return interceptor(ctx, in, info, handler)
 }
 
 func _Machines_RevokeMachineToken_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
-	in := new(admin.RevokeMachineTokenRequest)
+	in := new(adminpb.RevokeMachineTokenRequest)
 	if err := dec(in); err != nil {
 		return nil, err
 	}
@@ -204,13 +204,13 @@ func _Machines_RevokeMachineToken_Handler(srv interface{}, ctx context.Context, 
 		FullMethod: Machines_RevokeMachineToken_FullMethodName,
 	}
 	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
-		return srv.(MachinesServer).RevokeMachineToken(ctx, req.(*admin.RevokeMachineTokenRequest))
+		return srv.(MachinesServer).RevokeMachineToken(ctx, req.(*adminpb.RevokeMachineTokenRequest))
 	}
 	return interceptor(ctx, in, info, handler)
 }
 
 func _Machines_ListMachines_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
-	in := new(admin.ListMachinesRequest)
+	in := new(adminpb.ListMachinesRequest)
 	if err := dec(in); err != nil {
 		return nil, err
 	}
@@ -222,13 +222,13 @@ func _Machines_ListMachines_Handler(srv interface{}, ctx context.Context, dec fu
 		FullMethod: Machines_ListMachines_FullMethodName,
 	}
 	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
-		return srv.(MachinesServer).ListMachines(ctx, req.(*admin.ListMachinesRequest))
+		return srv.(MachinesServer).ListMachines(ctx, req.(*adminpb.ListMachinesRequest))
 	}
 	return interceptor(ctx, in, info, handler)
 }
 
 func _Machines_RevokeMachine_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
-	in := new(admin.RevokeMachineRequest)
+	in := new(adminpb.RevokeMachineRequest)
 	if err := dec(in); err != nil {
 		return nil, err
 	}
@@ -240,7 +240,7 @@ func _Machines_RevokeMachine_Handler(srv interface{}, ctx context.Context, dec f
 		FullMethod: Machines_RevokeMachine_FullMethodName,
 	}
 	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
-		return srv.(MachinesServer).RevokeMachine(ctx, req.(*admin.RevokeMachineRequest))
+		return srv.(MachinesServer).RevokeMachine(ctx, req.(*adminpb.RevokeMachineRequest))
 	}
 	return interceptor(ctx, in, info, handler)
 }
@@ -291,11 +291,11 @@ const (
 //
 // Enrollment is a machine's side. The port for proxies serves it, not the admin socket.
 type EnrollmentClient interface {
-	Enroll(ctx context.Context, in *admin.EnrollRequest, opts ...grpc.CallOption) (*admin.EnrollResponse, error)
-	Describe(ctx context.Context, in *admin.DescribeMachineRequest, opts ...grpc.CallOption) (*admin.DescribeMachineResponse, error)
-	Register(ctx context.Context, in *admin.RegisterOnMachineRequest, opts ...grpc.CallOption) (*admin.RegisterWorkloadResponse, error)
-	Deregister(ctx context.Context, in *admin.DeregisterOnMachineRequest, opts ...grpc.CallOption) (*admin.DeregisterWorkloadResponse, error)
-	Unenroll(ctx context.Context, in *admin.UnenrollRequest, opts ...grpc.CallOption) (*admin.RevokeMachineResponse, error)
+	Enroll(ctx context.Context, in *adminpb.EnrollRequest, opts ...grpc.CallOption) (*adminpb.EnrollResponse, error)
+	Describe(ctx context.Context, in *adminpb.DescribeMachineRequest, opts ...grpc.CallOption) (*adminpb.DescribeMachineResponse, error)
+	Register(ctx context.Context, in *adminpb.RegisterOnMachineRequest, opts ...grpc.CallOption) (*adminpb.RegisterWorkloadResponse, error)
+	Deregister(ctx context.Context, in *adminpb.DeregisterOnMachineRequest, opts ...grpc.CallOption) (*adminpb.DeregisterWorkloadResponse, error)
+	Unenroll(ctx context.Context, in *adminpb.UnenrollRequest, opts ...grpc.CallOption) (*adminpb.RevokeMachineResponse, error)
 }
 
 type enrollmentClient struct {
@@ -306,9 +306,9 @@ func NewEnrollmentClient(cc grpc.ClientConnInterface) EnrollmentClient {
 	return &enrollmentClient{cc}
 }
 
-func (c *enrollmentClient) Enroll(ctx context.Context, in *admin.EnrollRequest, opts ...grpc.CallOption) (*admin.EnrollResponse, error) {
+func (c *enrollmentClient) Enroll(ctx context.Context, in *adminpb.EnrollRequest, opts ...grpc.CallOption) (*adminpb.EnrollResponse, error) {
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
-	out := new(admin.EnrollResponse)
+	out := new(adminpb.EnrollResponse)
 	err := c.cc.Invoke(ctx, Enrollment_Enroll_FullMethodName, in, out, cOpts...)
 	if err != nil {
 		return nil, err
@@ -316,9 +316,9 @@ func (c *enrollmentClient) Enroll(ctx context.Context, in *admin.EnrollRequest, 
 	return out, nil
 }
 
-func (c *enrollmentClient) Describe(ctx context.Context, in *admin.DescribeMachineRequest, opts ...grpc.CallOption) (*admin.DescribeMachineResponse, error) {
+func (c *enrollmentClient) Describe(ctx context.Context, in *adminpb.DescribeMachineRequest, opts ...grpc.CallOption) (*adminpb.DescribeMachineResponse, error) {
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
-	out := new(admin.DescribeMachineResponse)
+	out := new(adminpb.DescribeMachineResponse)
 	err := c.cc.Invoke(ctx, Enrollment_Describe_FullMethodName, in, out, cOpts...)
 	if err != nil {
 		return nil, err
@@ -326,9 +326,9 @@ func (c *enrollmentClient) Describe(ctx context.Context, in *admin.DescribeMachi
 	return out, nil
 }
 
-func (c *enrollmentClient) Register(ctx context.Context, in *admin.RegisterOnMachineRequest, opts ...grpc.CallOption) (*admin.RegisterWorkloadResponse, error) {
+func (c *enrollmentClient) Register(ctx context.Context, in *adminpb.RegisterOnMachineRequest, opts ...grpc.CallOption) (*adminpb.RegisterWorkloadResponse, error) {
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
-	out := new(admin.RegisterWorkloadResponse)
+	out := new(adminpb.RegisterWorkloadResponse)
 	err := c.cc.Invoke(ctx, Enrollment_Register_FullMethodName, in, out, cOpts...)
 	if err != nil {
 		return nil, err
@@ -336,9 +336,9 @@ func (c *enrollmentClient) Register(ctx context.Context, in *admin.RegisterOnMac
 	return out, nil
 }
 
-func (c *enrollmentClient) Deregister(ctx context.Context, in *admin.DeregisterOnMachineRequest, opts ...grpc.CallOption) (*admin.DeregisterWorkloadResponse, error) {
+func (c *enrollmentClient) Deregister(ctx context.Context, in *adminpb.DeregisterOnMachineRequest, opts ...grpc.CallOption) (*adminpb.DeregisterWorkloadResponse, error) {
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
-	out := new(admin.DeregisterWorkloadResponse)
+	out := new(adminpb.DeregisterWorkloadResponse)
 	err := c.cc.Invoke(ctx, Enrollment_Deregister_FullMethodName, in, out, cOpts...)
 	if err != nil {
 		return nil, err
@@ -346,9 +346,9 @@ func (c *enrollmentClient) Deregister(ctx context.Context, in *admin.DeregisterO
 	return out, nil
 }
 
-func (c *enrollmentClient) Unenroll(ctx context.Context, in *admin.UnenrollRequest, opts ...grpc.CallOption) (*admin.RevokeMachineResponse, error) {
+func (c *enrollmentClient) Unenroll(ctx context.Context, in *adminpb.UnenrollRequest, opts ...grpc.CallOption) (*adminpb.RevokeMachineResponse, error) {
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
-	out := new(admin.RevokeMachineResponse)
+	out := new(adminpb.RevokeMachineResponse)
 	err := c.cc.Invoke(ctx, Enrollment_Unenroll_FullMethodName, in, out, cOpts...)
 	if err != nil {
 		return nil, err
@@ -362,11 +362,11 @@ func (c *enrollmentClient) Unenroll(ctx context.Context, in *admin.UnenrollReque
 //
 // Enrollment is a machine's side. The port for proxies serves it, not the admin socket.
 type EnrollmentServer interface {
-	Enroll(context.Context, *admin.EnrollRequest) (*admin.EnrollResponse, error)
-	Describe(context.Context, *admin.DescribeMachineRequest) (*admin.DescribeMachineResponse, error)
-	Register(context.Context, *admin.RegisterOnMachineRequest) (*admin.RegisterWorkloadResponse, error)
-	Deregister(context.Context, *admin.DeregisterOnMachineRequest) (*admin.DeregisterWorkloadResponse, error)
-	Unenroll(context.Context, *admin.UnenrollRequest) (*admin.RevokeMachineResponse, error)
+	Enroll(context.Context, *adminpb.EnrollRequest) (*adminpb.EnrollResponse, error)
+	Describe(context.Context, *adminpb.DescribeMachineRequest) (*adminpb.DescribeMachineResponse, error)
+	Register(context.Context, *adminpb.RegisterOnMachineRequest) (*adminpb.RegisterWorkloadResponse, error)
+	Deregister(context.Context, *adminpb.DeregisterOnMachineRequest) (*adminpb.DeregisterWorkloadResponse, error)
+	Unenroll(context.Context, *adminpb.UnenrollRequest) (*adminpb.RevokeMachineResponse, error)
 	mustEmbedUnimplementedEnrollmentServer()
 }
 
@@ -377,19 +377,19 @@ type EnrollmentServer interface {
 // pointer dereference when methods are called.
 type UnimplementedEnrollmentServer struct{}
 
-func (UnimplementedEnrollmentServer) Enroll(context.Context, *admin.EnrollRequest) (*admin.EnrollResponse, error) {
+func (UnimplementedEnrollmentServer) Enroll(context.Context, *adminpb.EnrollRequest) (*adminpb.EnrollResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method Enroll not implemented")
 }
-func (UnimplementedEnrollmentServer) Describe(context.Context, *admin.DescribeMachineRequest) (*admin.DescribeMachineResponse, error) {
+func (UnimplementedEnrollmentServer) Describe(context.Context, *adminpb.DescribeMachineRequest) (*adminpb.DescribeMachineResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method Describe not implemented")
 }
-func (UnimplementedEnrollmentServer) Register(context.Context, *admin.RegisterOnMachineRequest) (*admin.RegisterWorkloadResponse, error) {
+func (UnimplementedEnrollmentServer) Register(context.Context, *adminpb.RegisterOnMachineRequest) (*adminpb.RegisterWorkloadResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method Register not implemented")
 }
-func (UnimplementedEnrollmentServer) Deregister(context.Context, *admin.DeregisterOnMachineRequest) (*admin.DeregisterWorkloadResponse, error) {
+func (UnimplementedEnrollmentServer) Deregister(context.Context, *adminpb.DeregisterOnMachineRequest) (*adminpb.DeregisterWorkloadResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method Deregister not implemented")
 }
-func (UnimplementedEnrollmentServer) Unenroll(context.Context, *admin.UnenrollRequest) (*admin.RevokeMachineResponse, error) {
+func (UnimplementedEnrollmentServer) Unenroll(context.Context, *adminpb.UnenrollRequest) (*adminpb.RevokeMachineResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method Unenroll not implemented")
 }
 func (UnimplementedEnrollmentServer) mustEmbedUnimplementedEnrollmentServer() {}
@@ -414,7 +414,7 @@ func RegisterEnrollmentServer(s grpc.ServiceRegistrar, srv EnrollmentServer) {
 }
 
 func _Enrollment_Enroll_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
-	in := new(admin.EnrollRequest)
+	in := new(adminpb.EnrollRequest)
 	if err := dec(in); err != nil {
 		return nil, err
 	}
@@ -426,13 +426,13 @@ func _Enrollment_Enroll_Handler(srv interface{}, ctx context.Context, dec func(i
 		FullMethod: Enrollment_Enroll_FullMethodName,
 	}
 	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
-		return srv.(EnrollmentServer).Enroll(ctx, req.(*admin.EnrollRequest))
+		return srv.(EnrollmentServer).Enroll(ctx, req.(*adminpb.EnrollRequest))
 	}
 	return interceptor(ctx, in, info, handler)
 }
 
 func _Enrollment_Describe_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
-	in := new(admin.DescribeMachineRequest)
+	in := new(adminpb.DescribeMachineRequest)
 	if err := dec(in); err != nil {
 		return nil, err
 	}
@@ -444,13 +444,13 @@ func _Enrollment_Describe_Handler(srv interface{}, ctx context.Context, dec func
 		FullMethod: Enrollment_Describe_FullMethodName,
 	}
 	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
-		return srv.(EnrollmentServer).Describe(ctx, req.(*admin.DescribeMachineRequest))
+		return srv.(EnrollmentServer).Describe(ctx, req.(*adminpb.DescribeMachineRequest))
 	}
 	return interceptor(ctx, in, info, handler)
 }
 
 func _Enrollment_Register_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
-	in := new(admin.RegisterOnMachineRequest)
+	in := new(adminpb.RegisterOnMachineRequest)
 	if err := dec(in); err != nil {
 		return nil, err
 	}
@@ -462,13 +462,13 @@ func _Enrollment_Register_Handler(srv interface{}, ctx context.Context, dec func
 		FullMethod: Enrollment_Register_FullMethodName,
 	}
 	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
-		return srv.(EnrollmentServer).Register(ctx, req.(*admin.RegisterOnMachineRequest))
+		return srv.(EnrollmentServer).Register(ctx, req.(*adminpb.RegisterOnMachineRequest))
 	}
 	return interceptor(ctx, in, info, handler)
 }
 
 func _Enrollment_Deregister_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
-	in := new(admin.DeregisterOnMachineRequest)
+	in := new(adminpb.DeregisterOnMachineRequest)
 	if err := dec(in); err != nil {
 		return nil, err
 	}
@@ -480,13 +480,13 @@ func _Enrollment_Deregister_Handler(srv interface{}, ctx context.Context, dec fu
 		FullMethod: Enrollment_Deregister_FullMethodName,
 	}
 	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
-		return srv.(EnrollmentServer).Deregister(ctx, req.(*admin.DeregisterOnMachineRequest))
+		return srv.(EnrollmentServer).Deregister(ctx, req.(*adminpb.DeregisterOnMachineRequest))
 	}
 	return interceptor(ctx, in, info, handler)
 }
 
 func _Enrollment_Unenroll_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
-	in := new(admin.UnenrollRequest)
+	in := new(adminpb.UnenrollRequest)
 	if err := dec(in); err != nil {
 		return nil, err
 	}
@@ -498,7 +498,7 @@ func _Enrollment_Unenroll_Handler(srv interface{}, ctx context.Context, dec func
 		FullMethod: Enrollment_Unenroll_FullMethodName,
 	}
 	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
-		return srv.(EnrollmentServer).Unenroll(ctx, req.(*admin.UnenrollRequest))
+		return srv.(EnrollmentServer).Unenroll(ctx, req.(*adminpb.UnenrollRequest))
 	}
 	return interceptor(ctx, in, info, handler)
 }
@@ -545,7 +545,7 @@ const (
 //
 // LocalGateway registers an east-west gateway that runs on the control plane's machine as another user.
 type LocalGatewayClient interface {
-	RegisterGateway(ctx context.Context, in *admin.RegisterWorkloadRequest, opts ...grpc.CallOption) (*admin.RegisterWorkloadResponse, error)
+	RegisterGateway(ctx context.Context, in *adminpb.RegisterWorkloadRequest, opts ...grpc.CallOption) (*adminpb.RegisterWorkloadResponse, error)
 }
 
 type localGatewayClient struct {
@@ -556,9 +556,9 @@ func NewLocalGatewayClient(cc grpc.ClientConnInterface) LocalGatewayClient {
 	return &localGatewayClient{cc}
 }
 
-func (c *localGatewayClient) RegisterGateway(ctx context.Context, in *admin.RegisterWorkloadRequest, opts ...grpc.CallOption) (*admin.RegisterWorkloadResponse, error) {
+func (c *localGatewayClient) RegisterGateway(ctx context.Context, in *adminpb.RegisterWorkloadRequest, opts ...grpc.CallOption) (*adminpb.RegisterWorkloadResponse, error) {
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
-	out := new(admin.RegisterWorkloadResponse)
+	out := new(adminpb.RegisterWorkloadResponse)
 	err := c.cc.Invoke(ctx, LocalGateway_RegisterGateway_FullMethodName, in, out, cOpts...)
 	if err != nil {
 		return nil, err
@@ -572,7 +572,7 @@ func (c *localGatewayClient) RegisterGateway(ctx context.Context, in *admin.Regi
 //
 // LocalGateway registers an east-west gateway that runs on the control plane's machine as another user.
 type LocalGatewayServer interface {
-	RegisterGateway(context.Context, *admin.RegisterWorkloadRequest) (*admin.RegisterWorkloadResponse, error)
+	RegisterGateway(context.Context, *adminpb.RegisterWorkloadRequest) (*adminpb.RegisterWorkloadResponse, error)
 	mustEmbedUnimplementedLocalGatewayServer()
 }
 
@@ -583,7 +583,7 @@ type LocalGatewayServer interface {
 // pointer dereference when methods are called.
 type UnimplementedLocalGatewayServer struct{}
 
-func (UnimplementedLocalGatewayServer) RegisterGateway(context.Context, *admin.RegisterWorkloadRequest) (*admin.RegisterWorkloadResponse, error) {
+func (UnimplementedLocalGatewayServer) RegisterGateway(context.Context, *adminpb.RegisterWorkloadRequest) (*adminpb.RegisterWorkloadResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method RegisterGateway not implemented")
 }
 func (UnimplementedLocalGatewayServer) mustEmbedUnimplementedLocalGatewayServer() {}
@@ -608,7 +608,7 @@ func RegisterLocalGatewayServer(s grpc.ServiceRegistrar, srv LocalGatewayServer)
 }
 
 func _LocalGateway_RegisterGateway_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
-	in := new(admin.RegisterWorkloadRequest)
+	in := new(adminpb.RegisterWorkloadRequest)
 	if err := dec(in); err != nil {
 		return nil, err
 	}
@@ -620,7 +620,7 @@ func _LocalGateway_RegisterGateway_Handler(srv interface{}, ctx context.Context,
 		FullMethod: LocalGateway_RegisterGateway_FullMethodName,
 	}
 	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
-		return srv.(LocalGatewayServer).RegisterGateway(ctx, req.(*admin.RegisterWorkloadRequest))
+		return srv.(LocalGatewayServer).RegisterGateway(ctx, req.(*adminpb.RegisterWorkloadRequest))
 	}
 	return interceptor(ctx, in, info, handler)
 }

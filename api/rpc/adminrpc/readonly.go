@@ -1,20 +1,20 @@
 package adminrpc
 
-import "isthmus.dev/isthmus/api/admin"
+import "isthmus.dev/isthmus/api/adminpb"
 
 // ReadOnly reports whether a request changes nothing and returns no secret. It is stricter than the negation of
 // [Privileged], and a new RPC is not read-only by default.
 func ReadOnly(fullMethod string, request any) bool {
 	switch r := request.(type) {
-	case *admin.ApplyRequest:
+	case *adminpb.ApplyRequest:
 		return r.GetDryRun()
-	case *admin.LogLevelsRequest:
+	case *adminpb.LogLevelsRequest:
 		return len(r.GetLevels()) == 0
-	case *admin.InspectProxyRequest:
+	case *adminpb.InspectProxyRequest:
 		return len(r.GetLevels()) == 0
-	case *admin.DeleteRequest, *admin.ExportServiceRequest:
+	case *adminpb.DeleteRequest, *adminpb.ExportServiceRequest:
 		return false
-	case *admin.ListAdminCredentialsRequest:
+	case *adminpb.ListAdminCredentialsRequest:
 		return true
 	}
 	return !Privileged(fullMethod)

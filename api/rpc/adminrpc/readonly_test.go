@@ -3,7 +3,7 @@ package adminrpc
 import (
 	"testing"
 
-	"isthmus.dev/isthmus/api/admin"
+	"isthmus.dev/isthmus/api/adminpb"
 )
 
 func TestReadOnlyRequests(t *testing.T) {
@@ -13,19 +13,19 @@ func TestReadOnlyRequests(t *testing.T) {
 		request any
 		want    bool
 	}{
-		{Config_Get_FullMethodName, &admin.GetRequest{}, true},
-		{Config_Apply_FullMethodName, &admin.ApplyRequest{DryRun: true}, true},
-		{Config_Apply_FullMethodName, &admin.ApplyRequest{}, false},
-		{Config_Delete_FullMethodName, &admin.DeleteRequest{}, false},
-		{Mesh_ExportService_FullMethodName, &admin.ExportServiceRequest{}, false},
-		{Mesh_InspectProxy_FullMethodName, &admin.InspectProxyRequest{}, true},
-		{Mesh_InspectProxy_FullMethodName, &admin.InspectProxyRequest{Levels: levels}, false},
-		{Program_LogLevels_FullMethodName, &admin.LogLevelsRequest{}, true},
-		{Program_LogLevels_FullMethodName, &admin.LogLevelsRequest{Levels: levels}, false},
-		{Trust_BackupAuthority_FullMethodName, &admin.BackupAuthorityRequest{}, false},
-		{Backups_BackupCluster_FullMethodName, &admin.BackupClusterRequest{}, false},
-		{AdminCredentials_CreateAdminCredential_FullMethodName, &admin.CreateAdminCredentialRequest{}, false},
-		{AdminCredentials_ListAdminCredentials_FullMethodName, &admin.ListAdminCredentialsRequest{}, true},
+		{Config_Get_FullMethodName, &adminpb.GetRequest{}, true},
+		{Config_Apply_FullMethodName, &adminpb.ApplyRequest{DryRun: true}, true},
+		{Config_Apply_FullMethodName, &adminpb.ApplyRequest{}, false},
+		{Config_Delete_FullMethodName, &adminpb.DeleteRequest{}, false},
+		{Mesh_ExportService_FullMethodName, &adminpb.ExportServiceRequest{}, false},
+		{Mesh_InspectProxy_FullMethodName, &adminpb.InspectProxyRequest{}, true},
+		{Mesh_InspectProxy_FullMethodName, &adminpb.InspectProxyRequest{Levels: levels}, false},
+		{Program_LogLevels_FullMethodName, &adminpb.LogLevelsRequest{}, true},
+		{Program_LogLevels_FullMethodName, &adminpb.LogLevelsRequest{Levels: levels}, false},
+		{Trust_BackupAuthority_FullMethodName, &adminpb.BackupAuthorityRequest{}, false},
+		{Backups_BackupCluster_FullMethodName, &adminpb.BackupClusterRequest{}, false},
+		{AdminCredentials_CreateAdminCredential_FullMethodName, &adminpb.CreateAdminCredentialRequest{}, false},
+		{AdminCredentials_ListAdminCredentials_FullMethodName, &adminpb.ListAdminCredentialsRequest{}, true},
 		{"/isthmus.admin.v1.Future/Call", nil, false},
 	} {
 		if got := ReadOnly(c.method, c.request); got != c.want {

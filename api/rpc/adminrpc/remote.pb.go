@@ -9,7 +9,7 @@ package adminrpc
 import (
 	protoreflect "google.golang.org/protobuf/reflect/protoreflect"
 	protoimpl "google.golang.org/protobuf/runtime/protoimpl"
-	admin "isthmus.dev/isthmus/api/admin"
+	adminpb "isthmus.dev/isthmus/api/adminpb"
 	reflect "reflect"
 	unsafe "unsafe"
 )
@@ -25,23 +25,23 @@ var File_api_rpc_adminrpc_remote_proto protoreflect.FileDescriptor
 
 const file_api_rpc_adminrpc_remote_proto_rawDesc = "" +
 	"\n" +
-	"\x1dapi/rpc/adminrpc/remote.proto\x12\x10isthmus.admin.v1\x1a\x16api/admin/remote.proto2\xfd\x02\n" +
+	"\x1dapi/rpc/adminrpc/remote.proto\x12\x10isthmus.admin.v1\x1a\x18api/adminpb/remote.proto2\xfd\x02\n" +
 	"\x10AdminCredentials\x12x\n" +
 	"\x15CreateAdminCredential\x12..isthmus.admin.v1.CreateAdminCredentialRequest\x1a/.isthmus.admin.v1.CreateAdminCredentialResponse\x12u\n" +
 	"\x14ListAdminCredentials\x12-.isthmus.admin.v1.ListAdminCredentialsRequest\x1a..isthmus.admin.v1.ListAdminCredentialsResponse\x12x\n" +
 	"\x15RevokeAdminCredential\x12..isthmus.admin.v1.RevokeAdminCredentialRequest\x1a/.isthmus.admin.v1.RevokeAdminCredentialResponse2i\n" +
 	"\aBackups\x12^\n" +
-	"\rBackupCluster\x12&.isthmus.admin.v1.BackupClusterRequest\x1a#.isthmus.admin.v1.BackupClusterPart0\x01B/Z-isthmus.dev/isthmus/api/rpc/adminrpc;adminrpcb\x06proto3"
+	"\rBackupCluster\x12&.isthmus.admin.v1.BackupClusterRequest\x1a#.isthmus.admin.v1.BackupClusterPart0\x01B&Z$isthmus.dev/isthmus/api/rpc/adminrpcb\x06proto3"
 
 var file_api_rpc_adminrpc_remote_proto_goTypes = []any{
-	(*admin.CreateAdminCredentialRequest)(nil),  // 0: isthmus.admin.v1.CreateAdminCredentialRequest
-	(*admin.ListAdminCredentialsRequest)(nil),   // 1: isthmus.admin.v1.ListAdminCredentialsRequest
-	(*admin.RevokeAdminCredentialRequest)(nil),  // 2: isthmus.admin.v1.RevokeAdminCredentialRequest
-	(*admin.BackupClusterRequest)(nil),          // 3: isthmus.admin.v1.BackupClusterRequest
-	(*admin.CreateAdminCredentialResponse)(nil), // 4: isthmus.admin.v1.CreateAdminCredentialResponse
-	(*admin.ListAdminCredentialsResponse)(nil),  // 5: isthmus.admin.v1.ListAdminCredentialsResponse
-	(*admin.RevokeAdminCredentialResponse)(nil), // 6: isthmus.admin.v1.RevokeAdminCredentialResponse
-	(*admin.BackupClusterPart)(nil),             // 7: isthmus.admin.v1.BackupClusterPart
+	(*adminpb.CreateAdminCredentialRequest)(nil),  // 0: isthmus.admin.v1.CreateAdminCredentialRequest
+	(*adminpb.ListAdminCredentialsRequest)(nil),   // 1: isthmus.admin.v1.ListAdminCredentialsRequest
+	(*adminpb.RevokeAdminCredentialRequest)(nil),  // 2: isthmus.admin.v1.RevokeAdminCredentialRequest
+	(*adminpb.BackupClusterRequest)(nil),          // 3: isthmus.admin.v1.BackupClusterRequest
+	(*adminpb.CreateAdminCredentialResponse)(nil), // 4: isthmus.admin.v1.CreateAdminCredentialResponse
+	(*adminpb.ListAdminCredentialsResponse)(nil),  // 5: isthmus.admin.v1.ListAdminCredentialsResponse
+	(*adminpb.RevokeAdminCredentialResponse)(nil), // 6: isthmus.admin.v1.RevokeAdminCredentialResponse
+	(*adminpb.BackupClusterPart)(nil),             // 7: isthmus.admin.v1.BackupClusterPart
 }
 var file_api_rpc_adminrpc_remote_proto_depIdxs = []int32{
 	0, // 0: isthmus.admin.v1.AdminCredentials.CreateAdminCredential:input_type -> isthmus.admin.v1.CreateAdminCredentialRequest

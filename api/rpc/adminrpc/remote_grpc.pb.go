@@ -11,7 +11,7 @@ import (
 	grpc "google.golang.org/grpc"
 	codes "google.golang.org/grpc/codes"
 	status "google.golang.org/grpc/status"
-	admin "isthmus.dev/isthmus/api/admin"
+	adminpb "isthmus.dev/isthmus/api/adminpb"
 )
 
 // This is a compile-time assertion to ensure that this generated file
@@ -31,10 +31,10 @@ const (
 //
 // AdminCredentials manages the client certificates that open the admin API from other machines.
 type AdminCredentialsClient interface {
-	CreateAdminCredential(ctx context.Context, in *admin.CreateAdminCredentialRequest, opts ...grpc.CallOption) (*admin.CreateAdminCredentialResponse, error)
-	ListAdminCredentials(ctx context.Context, in *admin.ListAdminCredentialsRequest, opts ...grpc.CallOption) (*admin.ListAdminCredentialsResponse, error)
+	CreateAdminCredential(ctx context.Context, in *adminpb.CreateAdminCredentialRequest, opts ...grpc.CallOption) (*adminpb.CreateAdminCredentialResponse, error)
+	ListAdminCredentials(ctx context.Context, in *adminpb.ListAdminCredentialsRequest, opts ...grpc.CallOption) (*adminpb.ListAdminCredentialsResponse, error)
 	// RevokeAdminCredential also closes the credential's connections.
-	RevokeAdminCredential(ctx context.Context, in *admin.RevokeAdminCredentialRequest, opts ...grpc.CallOption) (*admin.RevokeAdminCredentialResponse, error)
+	RevokeAdminCredential(ctx context.Context, in *adminpb.RevokeAdminCredentialRequest, opts ...grpc.CallOption) (*adminpb.RevokeAdminCredentialResponse, error)
 }
 
 type adminCredentialsClient struct {
@@ -45,9 +45,9 @@ func NewAdminCredentialsClient(cc grpc.ClientConnInterface) AdminCredentialsClie
 	return &adminCredentialsClient{cc}
 }
 
-func (c *adminCredentialsClient) CreateAdminCredential(ctx context.Context, in *admin.CreateAdminCredentialRequest, opts ...grpc.CallOption) (*admin.CreateAdminCredentialResponse, error) {
+func (c *adminCredentialsClient) CreateAdminCredential(ctx context.Context, in *adminpb.CreateAdminCredentialRequest, opts ...grpc.CallOption) (*adminpb.CreateAdminCredentialResponse, error) {
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
-	out := new(admin.CreateAdminCredentialResponse)
+	out := new(adminpb.CreateAdminCredentialResponse)
 	err := c.cc.Invoke(ctx, AdminCredentials_CreateAdminCredential_FullMethodName, in, out, cOpts...)
 	if err != nil {
 		return nil, err
@@ -55,9 +55,9 @@ func (c *adminCredentialsClient) CreateAdminCredential(ctx context.Context, in *
 	return out, nil
 }
 
-func (c *adminCredentialsClient) ListAdminCredentials(ctx context.Context, in *admin.ListAdminCredentialsRequest, opts ...grpc.CallOption) (*admin.ListAdminCredentialsResponse, error) {
+func (c *adminCredentialsClient) ListAdminCredentials(ctx context.Context, in *adminpb.ListAdminCredentialsRequest, opts ...grpc.CallOption) (*adminpb.ListAdminCredentialsResponse, error) {
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
-	out := new(admin.ListAdminCredentialsResponse)
+	out := new(adminpb.ListAdminCredentialsResponse)
 	err := c.cc.Invoke(ctx, AdminCredentials_ListAdminCredentials_FullMethodName, in, out, cOpts...)
 	if err != nil {
 		return nil, err
@@ -65,9 +65,9 @@ func (c *adminCredentialsClient) ListAdminCredentials(ctx context.Context, in *a
 	return out, nil
 }
 
-func (c *adminCredentialsClient) RevokeAdminCredential(ctx context.Context, in *admin.RevokeAdminCredentialRequest, opts ...grpc.CallOption) (*admin.RevokeAdminCredentialResponse, error) {
+func (c *adminCredentialsClient) RevokeAdminCredential(ctx context.Context, in *adminpb.RevokeAdminCredentialRequest, opts ...grpc.CallOption) (*adminpb.RevokeAdminCredentialResponse, error) {
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
-	out := new(admin.RevokeAdminCredentialResponse)
+	out := new(adminpb.RevokeAdminCredentialResponse)
 	err := c.cc.Invoke(ctx, AdminCredentials_RevokeAdminCredential_FullMethodName, in, out, cOpts...)
 	if err != nil {
 		return nil, err
@@ -81,10 +81,10 @@ func (c *adminCredentialsClient) RevokeAdminCredential(ctx context.Context, in *
 //
 // AdminCredentials manages the client certificates that open the admin API from other machines.
 type AdminCredentialsServer interface {
-	CreateAdminCredential(context.Context, *admin.CreateAdminCredentialRequest) (*admin.CreateAdminCredentialResponse, error)
-	ListAdminCredentials(context.Context, *admin.ListAdminCredentialsRequest) (*admin.ListAdminCredentialsResponse, error)
+	CreateAdminCredential(context.Context, *adminpb.CreateAdminCredentialRequest) (*adminpb.CreateAdminCredentialResponse, error)
+	ListAdminCredentials(context.Context, *adminpb.ListAdminCredentialsRequest) (*adminpb.ListAdminCredentialsResponse, error)
 	// RevokeAdminCredential also closes the credential's connections.
-	RevokeAdminCredential(context.Context, *admin.RevokeAdminCredentialRequest) (*admin.RevokeAdminCredentialResponse, error)
+	RevokeAdminCredential(context.Context, *adminpb.RevokeAdminCredentialRequest) (*adminpb.RevokeAdminCredentialResponse, error)
 	mustEmbedUnimplementedAdminCredentialsServer()
 }
 
@@ -95,13 +95,13 @@ type AdminCredentialsServer interface {
 // pointer dereference when methods are called.
 type UnimplementedAdminCredentialsServer struct{}
 
-func (UnimplementedAdminCredentialsServer) CreateAdminCredential(context.Context, *admin.CreateAdminCredentialRequest) (*admin.CreateAdminCredentialResponse, error) {
+func (UnimplementedAdminCredentialsServer) CreateAdminCredential(context.Context, *adminpb.CreateAdminCredentialRequest) (*adminpb.CreateAdminCredentialResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method CreateAdminCredential not implemented")
 }
-func (UnimplementedAdminCredentialsServer) ListAdminCredentials(context.Context, *admin.ListAdminCredentialsRequest) (*admin.ListAdminCredentialsResponse, error) {
+func (UnimplementedAdminCredentialsServer) ListAdminCredentials(context.Context, *adminpb.ListAdminCredentialsRequest) (*adminpb.ListAdminCredentialsResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method ListAdminCredentials not implemented")
 }
-func (UnimplementedAdminCredentialsServer) RevokeAdminCredential(context.Context, *admin.RevokeAdminCredentialRequest) (*admin.RevokeAdminCredentialResponse, error) {
+func (UnimplementedAdminCredentialsServer) RevokeAdminCredential(context.Context, *adminpb.RevokeAdminCredentialRequest) (*adminpb.RevokeAdminCredentialResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method RevokeAdminCredential not implemented")
 }
 func (UnimplementedAdminCredentialsServer) mustEmbedUnimplementedAdminCredentialsServer() {}
@@ -126,7 +126,7 @@ func RegisterAdminCredentialsServer(s grpc.ServiceRegistrar, srv AdminCredential
 }
 
 func _AdminCredentials_CreateAdminCredential_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
-	in := new(admin.CreateAdminCredentialRequest)
+	in := new(adminpb.CreateAdminCredentialRequest)
 	if err := dec(in); err != nil {
 		return nil, err
 	}
@@ -138,13 +138,13 @@ func _AdminCredentials_CreateAdminCredential_Handler(srv interface{}, ctx contex
 		FullMethod: AdminCredentials_CreateAdminCredential_FullMethodName,
 	}
 	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
-		return srv.(AdminCredentialsServer).CreateAdminCredential(ctx, req.(*admin.CreateAdminCredentialRequest))
+		return srv.(AdminCredentialsServer).CreateAdminCredential(ctx, req.(*adminpb.CreateAdminCredentialRequest))
 	}
 	return interceptor(ctx, in, info, handler)
 }
 
 func _AdminCredentials_ListAdminCredentials_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
-	in := new(admin.ListAdminCredentialsRequest)
+	in := new(adminpb.ListAdminCredentialsRequest)
 	if err := dec(in); err != nil {
 		return nil, err
 	}
@@ -156,13 +156,13 @@ func _AdminCredentials_ListAdminCredentials_Handler(srv interface{}, ctx context
 		FullMethod: AdminCredentials_ListAdminCredentials_FullMethodName,
 	}
 	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
-		return srv.(AdminCredentialsServer).ListAdminCredentials(ctx, req.(*admin.ListAdminCredentialsRequest))
+		return srv.(AdminCredentialsServer).ListAdminCredentials(ctx, req.(*adminpb.ListAdminCredentialsRequest))
 	}
 	return interceptor(ctx, in, info, handler)
 }
 
 func _AdminCredentials_RevokeAdminCredential_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
-	in := new(admin.RevokeAdminCredentialRequest)
+	in := new(adminpb.RevokeAdminCredentialRequest)
 	if err := dec(in); err != nil {
 		return nil, err
 	}
@@ -174,7 +174,7 @@ func _AdminCredentials_RevokeAdminCredential_Handler(srv interface{}, ctx contex
 		FullMethod: AdminCredentials_RevokeAdminCredential_FullMethodName,
 	}
 	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
-		return srv.(AdminCredentialsServer).RevokeAdminCredential(ctx, req.(*admin.RevokeAdminCredentialRequest))
+		return srv.(AdminCredentialsServer).RevokeAdminCredential(ctx, req.(*adminpb.RevokeAdminCredentialRequest))
 	}
 	return interceptor(ctx, in, info, handler)
 }
@@ -214,7 +214,7 @@ const (
 // Backups copies the state of a control plane on a plain machine.
 type BackupsClient interface {
 	// BackupCluster sends the registry and the data directory, private keys included. The client encrypts them.
-	BackupCluster(ctx context.Context, in *admin.BackupClusterRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[admin.BackupClusterPart], error)
+	BackupCluster(ctx context.Context, in *adminpb.BackupClusterRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[adminpb.BackupClusterPart], error)
 }
 
 type backupsClient struct {
@@ -225,13 +225,13 @@ func NewBackupsClient(cc grpc.ClientConnInterface) BackupsClient {
 	return &backupsClient{cc}
 }
 
-func (c *backupsClient) BackupCluster(ctx context.Context, in *admin.BackupClusterRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[admin.BackupClusterPart], error) {
+func (c *backupsClient) BackupCluster(ctx context.Context, in *adminpb.BackupClusterRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[adminpb.BackupClusterPart], error) {
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
 	stream, err := c.cc.NewStream(ctx, &Backups_ServiceDesc.Streams[0], Backups_BackupCluster_FullMethodName, cOpts...)
 	if err != nil {
 		return nil, err
 	}
-	x := &grpc.GenericClientStream[admin.BackupClusterRequest, admin.BackupClusterPart]{ClientStream: stream}
+	x := &grpc.GenericClientStream[adminpb.BackupClusterRequest, adminpb.BackupClusterPart]{ClientStream: stream}
 	if err := x.ClientStream.SendMsg(in); err != nil {
 		return nil, err
 	}
@@ -242,7 +242,7 @@ func (c *backupsClient) BackupCluster(ctx context.Context, in *admin.BackupClust
 }
 
 // This type alias is provided for backwards compatibility with existing code that references the prior non-generic stream type by name.
-type Backups_BackupClusterClient = grpc.ServerStreamingClient[admin.BackupClusterPart]
+type Backups_BackupClusterClient = grpc.ServerStreamingClient[adminpb.BackupClusterPart]
 
 // BackupsServer is the server API for Backups service.
 // All implementations must embed UnimplementedBackupsServer
@@ -251,7 +251,7 @@ type Backups_BackupClusterClient = grpc.ServerStreamingClient[admin.BackupCluste
 // Backups copies the state of a control plane on a plain machine.
 type BackupsServer interface {
 	// BackupCluster sends the registry and the data directory, private keys included. The client encrypts them.
-	BackupCluster(*admin.BackupClusterRequest, grpc.ServerStreamingServer[admin.BackupClusterPart]) error
+	BackupCluster(*adminpb.BackupClusterRequest, grpc.ServerStreamingServer[adminpb.BackupClusterPart]) error
 	mustEmbedUnimplementedBackupsServer()
 }
 
@@ -262,7 +262,7 @@ type BackupsServer interface {
 // pointer dereference when methods are called.
 type UnimplementedBackupsServer struct{}
 
-func (UnimplementedBackupsServer) BackupCluster(*admin.BackupClusterRequest, grpc.ServerStreamingServer[admin.BackupClusterPart]) error {
+func (UnimplementedBackupsServer) BackupCluster(*adminpb.BackupClusterRequest, grpc.ServerStreamingServer[adminpb.BackupClusterPart]) error {
 	return status.Error(codes.Unimplemented, "method BackupCluster not implemented")
 }
 func (UnimplementedBackupsServer) mustEmbedUnimplementedBackupsServer() {}
@@ -287,15 +287,15 @@ func RegisterBackupsServer(s grpc.ServiceRegistrar, srv BackupsServer) {
 }
 
 func _Backups_BackupCluster_Handler(srv interface{}, stream grpc.ServerStream) error {
-	m := new(admin.BackupClusterRequest)
+	m := new(adminpb.BackupClusterRequest)
 	if err := stream.RecvMsg(m); err != nil {
 		return err
 	}
-	return srv.(BackupsServer).BackupCluster(m, &grpc.GenericServerStream[admin.BackupClusterRequest, admin.BackupClusterPart]{ServerStream: stream})
+	return srv.(BackupsServer).BackupCluster(m, &grpc.GenericServerStream[adminpb.BackupClusterRequest, adminpb.BackupClusterPart]{ServerStream: stream})
 }
 
 // This type alias is provided for backwards compatibility with existing code that references the prior non-generic stream type by name.
-type Backups_BackupClusterServer = grpc.ServerStreamingServer[admin.BackupClusterPart]
+type Backups_BackupClusterServer = grpc.ServerStreamingServer[adminpb.BackupClusterPart]
 
 // Backups_ServiceDesc is the grpc.ServiceDesc for Backups service.
 // It's only intended for direct use with grpc.RegisterService,

@@ -7,7 +7,7 @@ import (
 	"google.golang.org/grpc"
 	"google.golang.org/protobuf/proto"
 
-	"isthmus.dev/isthmus/internal/hint/wire"
+	"isthmus.dev/isthmus/api/rpc/rpcerror"
 )
 
 // Whole puts the parts of an answer together. Its error is as that of an answer in one: with the server's hint and code.
@@ -16,7 +16,7 @@ func Whole[T any, M interface {
 	proto.Message
 }](parts grpc.ServerStreamingClient[T], err error) (M, error) {
 	if err != nil {
-		return nil, wire.Error(err)
+		return nil, rpcerror.Error(err)
 	}
 	whole := M(new(T))
 	for {
@@ -25,7 +25,7 @@ func Whole[T any, M interface {
 			return whole, nil
 		}
 		if err != nil {
-			return nil, wire.Error(err)
+			return nil, rpcerror.Error(err)
 		}
 		proto.Merge(whole, M(part))
 	}

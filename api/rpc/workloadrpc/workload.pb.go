@@ -9,8 +9,8 @@ package workloadrpc
 import (
 	protoreflect "google.golang.org/protobuf/reflect/protoreflect"
 	protoimpl "google.golang.org/protobuf/runtime/protoimpl"
-	tap "isthmus.dev/isthmus/api/tap"
-	workload "isthmus.dev/isthmus/api/workload"
+	tappb "isthmus.dev/isthmus/api/tappb"
+	workloadpb "isthmus.dev/isthmus/api/workloadpb"
 	reflect "reflect"
 	unsafe "unsafe"
 )
@@ -26,7 +26,7 @@ var File_api_rpc_workloadrpc_workload_proto protoreflect.FileDescriptor
 
 const file_api_rpc_workloadrpc_workload_proto_rawDesc = "" +
 	"\n" +
-	"\"api/rpc/workloadrpc/workload.proto\x12\x13isthmus.workload.v1\x1a\x11api/tap/tap.proto\x1a\x1aapi/workload/secrets.proto\x1a\x1aapi/workload/signals.proto\x1a\x1aapi/workload/traffic.proto\x1a\x1bapi/workload/workload.proto2Z\n" +
+	"\"api/rpc/workloadrpc/workload.proto\x12\x13isthmus.workload.v1\x1a\x13api/tappb/tap.proto\x1a\x1capi/workloadpb/secrets.proto\x1a\x1capi/workloadpb/signals.proto\x1a\x1capi/workloadpb/traffic.proto\x1a\x1dapi/workloadpb/workload.proto2Z\n" +
 	"\bIdentity\x12N\n" +
 	"\x05Issue\x12!.isthmus.workload.v1.IssueRequest\x1a\".isthmus.workload.v1.IssueResponse2Y\n" +
 	"\x06Health\x12O\n" +
@@ -41,23 +41,23 @@ const file_api_rpc_workloadrpc_workload_proto_rawDesc = "" +
 	"\aSignals\x12Q\n" +
 	"\x04Tell\x12#.isthmus.workload.v1.SignalsRequest\x1a$.isthmus.workload.v1.SignalsResponse2>\n" +
 	"\x03Tap\x127\n" +
-	"\x03Tap\x12\x14.isthmus.tap.v1.Told\x1a\x16.isthmus.tap.v1.Wishes(\x010\x01B5Z3isthmus.dev/isthmus/api/rpc/workloadrpc;workloadrpcb\x06proto3"
+	"\x03Tap\x12\x14.isthmus.tap.v1.Told\x1a\x16.isthmus.tap.v1.Wishes(\x010\x01B)Z'isthmus.dev/isthmus/api/rpc/workloadrpcb\x06proto3"
 
 var file_api_rpc_workloadrpc_workload_proto_goTypes = []any{
-	(*workload.IssueRequest)(nil),    // 0: isthmus.workload.v1.IssueRequest
-	(*workload.HealthReport)(nil),    // 1: isthmus.workload.v1.HealthReport
-	(*workload.SecretReport)(nil),    // 2: isthmus.workload.v1.SecretReport
-	(*workload.Answer)(nil),          // 3: isthmus.workload.v1.Answer
-	(*workload.TrafficReport)(nil),   // 4: isthmus.workload.v1.TrafficReport
-	(*workload.SignalsRequest)(nil),  // 5: isthmus.workload.v1.SignalsRequest
-	(*tap.Told)(nil),                 // 6: isthmus.tap.v1.Told
-	(*workload.IssueResponse)(nil),   // 7: isthmus.workload.v1.IssueResponse
-	(*workload.HealthAck)(nil),       // 8: isthmus.workload.v1.HealthAck
-	(*workload.SecretNames)(nil),     // 9: isthmus.workload.v1.SecretNames
-	(*workload.Question)(nil),        // 10: isthmus.workload.v1.Question
-	(*workload.TrafficAck)(nil),      // 11: isthmus.workload.v1.TrafficAck
-	(*workload.SignalsResponse)(nil), // 12: isthmus.workload.v1.SignalsResponse
-	(*tap.Wishes)(nil),               // 13: isthmus.tap.v1.Wishes
+	(*workloadpb.IssueRequest)(nil),    // 0: isthmus.workload.v1.IssueRequest
+	(*workloadpb.HealthReport)(nil),    // 1: isthmus.workload.v1.HealthReport
+	(*workloadpb.SecretReport)(nil),    // 2: isthmus.workload.v1.SecretReport
+	(*workloadpb.Answer)(nil),          // 3: isthmus.workload.v1.Answer
+	(*workloadpb.TrafficReport)(nil),   // 4: isthmus.workload.v1.TrafficReport
+	(*workloadpb.SignalsRequest)(nil),  // 5: isthmus.workload.v1.SignalsRequest
+	(*tappb.Told)(nil),                 // 6: isthmus.tap.v1.Told
+	(*workloadpb.IssueResponse)(nil),   // 7: isthmus.workload.v1.IssueResponse
+	(*workloadpb.HealthAck)(nil),       // 8: isthmus.workload.v1.HealthAck
+	(*workloadpb.SecretNames)(nil),     // 9: isthmus.workload.v1.SecretNames
+	(*workloadpb.Question)(nil),        // 10: isthmus.workload.v1.Question
+	(*workloadpb.TrafficAck)(nil),      // 11: isthmus.workload.v1.TrafficAck
+	(*workloadpb.SignalsResponse)(nil), // 12: isthmus.workload.v1.SignalsResponse
+	(*tappb.Wishes)(nil),               // 13: isthmus.tap.v1.Wishes
 }
 var file_api_rpc_workloadrpc_workload_proto_depIdxs = []int32{
 	0,  // 0: isthmus.workload.v1.Identity.Issue:input_type -> isthmus.workload.v1.IssueRequest

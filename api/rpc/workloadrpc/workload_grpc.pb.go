@@ -11,8 +11,8 @@ import (
 	grpc "google.golang.org/grpc"
 	codes "google.golang.org/grpc/codes"
 	status "google.golang.org/grpc/status"
-	tap "isthmus.dev/isthmus/api/tap"
-	workload "isthmus.dev/isthmus/api/workload"
+	tappb "isthmus.dev/isthmus/api/tappb"
+	workloadpb "isthmus.dev/isthmus/api/workloadpb"
 )
 
 // This is a compile-time assertion to ensure that this generated file
@@ -30,7 +30,7 @@ const (
 //
 // Identity issues and renews the certificates of proxies.
 type IdentityClient interface {
-	Issue(ctx context.Context, in *workload.IssueRequest, opts ...grpc.CallOption) (*workload.IssueResponse, error)
+	Issue(ctx context.Context, in *workloadpb.IssueRequest, opts ...grpc.CallOption) (*workloadpb.IssueResponse, error)
 }
 
 type identityClient struct {
@@ -41,9 +41,9 @@ func NewIdentityClient(cc grpc.ClientConnInterface) IdentityClient {
 	return &identityClient{cc}
 }
 
-func (c *identityClient) Issue(ctx context.Context, in *workload.IssueRequest, opts ...grpc.CallOption) (*workload.IssueResponse, error) {
+func (c *identityClient) Issue(ctx context.Context, in *workloadpb.IssueRequest, opts ...grpc.CallOption) (*workloadpb.IssueResponse, error) {
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
-	out := new(workload.IssueResponse)
+	out := new(workloadpb.IssueResponse)
 	err := c.cc.Invoke(ctx, Identity_Issue_FullMethodName, in, out, cOpts...)
 	if err != nil {
 		return nil, err
@@ -57,7 +57,7 @@ func (c *identityClient) Issue(ctx context.Context, in *workload.IssueRequest, o
 //
 // Identity issues and renews the certificates of proxies.
 type IdentityServer interface {
-	Issue(context.Context, *workload.IssueRequest) (*workload.IssueResponse, error)
+	Issue(context.Context, *workloadpb.IssueRequest) (*workloadpb.IssueResponse, error)
 	mustEmbedUnimplementedIdentityServer()
 }
 
@@ -68,7 +68,7 @@ type IdentityServer interface {
 // pointer dereference when methods are called.
 type UnimplementedIdentityServer struct{}
 
-func (UnimplementedIdentityServer) Issue(context.Context, *workload.IssueRequest) (*workload.IssueResponse, error) {
+func (UnimplementedIdentityServer) Issue(context.Context, *workloadpb.IssueRequest) (*workloadpb.IssueResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method Issue not implemented")
 }
 func (UnimplementedIdentityServer) mustEmbedUnimplementedIdentityServer() {}
@@ -93,7 +93,7 @@ func RegisterIdentityServer(s grpc.ServiceRegistrar, srv IdentityServer) {
 }
 
 func _Identity_Issue_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
-	in := new(workload.IssueRequest)
+	in := new(workloadpb.IssueRequest)
 	if err := dec(in); err != nil {
 		return nil, err
 	}
@@ -105,7 +105,7 @@ func _Identity_Issue_Handler(srv interface{}, ctx context.Context, dec func(inte
 		FullMethod: Identity_Issue_FullMethodName,
 	}
 	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
-		return srv.(IdentityServer).Issue(ctx, req.(*workload.IssueRequest))
+		return srv.(IdentityServer).Issue(ctx, req.(*workloadpb.IssueRequest))
 	}
 	return interceptor(ctx, in, info, handler)
 }
@@ -137,7 +137,7 @@ const (
 // Health carries what an agent knows of its application. The stream's end is
 // itself a report.
 type HealthClient interface {
-	Report(ctx context.Context, opts ...grpc.CallOption) (grpc.BidiStreamingClient[workload.HealthReport, workload.HealthAck], error)
+	Report(ctx context.Context, opts ...grpc.CallOption) (grpc.BidiStreamingClient[workloadpb.HealthReport, workloadpb.HealthAck], error)
 }
 
 type healthClient struct {
@@ -148,18 +148,18 @@ func NewHealthClient(cc grpc.ClientConnInterface) HealthClient {
 	return &healthClient{cc}
 }
 
-func (c *healthClient) Report(ctx context.Context, opts ...grpc.CallOption) (grpc.BidiStreamingClient[workload.HealthReport, workload.HealthAck], error) {
+func (c *healthClient) Report(ctx context.Context, opts ...grpc.CallOption) (grpc.BidiStreamingClient[workloadpb.HealthReport, workloadpb.HealthAck], error) {
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
 	stream, err := c.cc.NewStream(ctx, &Health_ServiceDesc.Streams[0], Health_Report_FullMethodName, cOpts...)
 	if err != nil {
 		return nil, err
 	}
-	x := &grpc.GenericClientStream[workload.HealthReport, workload.HealthAck]{ClientStream: stream}
+	x := &grpc.GenericClientStream[workloadpb.HealthReport, workloadpb.HealthAck]{ClientStream: stream}
 	return x, nil
 }
 
 // This type alias is provided for backwards compatibility with existing code that references the prior non-generic stream type by name.
-type Health_ReportClient = grpc.BidiStreamingClient[workload.HealthReport, workload.HealthAck]
+type Health_ReportClient = grpc.BidiStreamingClient[workloadpb.HealthReport, workloadpb.HealthAck]
 
 // HealthServer is the server API for Health service.
 // All implementations must embed UnimplementedHealthServer
@@ -168,7 +168,7 @@ type Health_ReportClient = grpc.BidiStreamingClient[workload.HealthReport, workl
 // Health carries what an agent knows of its application. The stream's end is
 // itself a report.
 type HealthServer interface {
-	Report(grpc.BidiStreamingServer[workload.HealthReport, workload.HealthAck]) error
+	Report(grpc.BidiStreamingServer[workloadpb.HealthReport, workloadpb.HealthAck]) error
 	mustEmbedUnimplementedHealthServer()
 }
 
@@ -179,7 +179,7 @@ type HealthServer interface {
 // pointer dereference when methods are called.
 type UnimplementedHealthServer struct{}
 
-func (UnimplementedHealthServer) Report(grpc.BidiStreamingServer[workload.HealthReport, workload.HealthAck]) error {
+func (UnimplementedHealthServer) Report(grpc.BidiStreamingServer[workloadpb.HealthReport, workloadpb.HealthAck]) error {
 	return status.Error(codes.Unimplemented, "method Report not implemented")
 }
 func (UnimplementedHealthServer) mustEmbedUnimplementedHealthServer() {}
@@ -204,11 +204,11 @@ func RegisterHealthServer(s grpc.ServiceRegistrar, srv HealthServer) {
 }
 
 func _Health_Report_Handler(srv interface{}, stream grpc.ServerStream) error {
-	return srv.(HealthServer).Report(&grpc.GenericServerStream[workload.HealthReport, workload.HealthAck]{ServerStream: stream})
+	return srv.(HealthServer).Report(&grpc.GenericServerStream[workloadpb.HealthReport, workloadpb.HealthAck]{ServerStream: stream})
 }
 
 // This type alias is provided for backwards compatibility with existing code that references the prior non-generic stream type by name.
-type Health_ReportServer = grpc.BidiStreamingServer[workload.HealthReport, workload.HealthAck]
+type Health_ReportServer = grpc.BidiStreamingServer[workloadpb.HealthReport, workloadpb.HealthAck]
 
 // Health_ServiceDesc is the grpc.ServiceDesc for Health service.
 // It's only intended for direct use with grpc.RegisterService,
@@ -238,7 +238,7 @@ const (
 //
 // GatewaySecrets names the Kubernetes Secrets that a gateway is to read, and carries what it finds.
 type GatewaySecretsClient interface {
-	Follow(ctx context.Context, opts ...grpc.CallOption) (grpc.BidiStreamingClient[workload.SecretReport, workload.SecretNames], error)
+	Follow(ctx context.Context, opts ...grpc.CallOption) (grpc.BidiStreamingClient[workloadpb.SecretReport, workloadpb.SecretNames], error)
 }
 
 type gatewaySecretsClient struct {
@@ -249,18 +249,18 @@ func NewGatewaySecretsClient(cc grpc.ClientConnInterface) GatewaySecretsClient {
 	return &gatewaySecretsClient{cc}
 }
 
-func (c *gatewaySecretsClient) Follow(ctx context.Context, opts ...grpc.CallOption) (grpc.BidiStreamingClient[workload.SecretReport, workload.SecretNames], error) {
+func (c *gatewaySecretsClient) Follow(ctx context.Context, opts ...grpc.CallOption) (grpc.BidiStreamingClient[workloadpb.SecretReport, workloadpb.SecretNames], error) {
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
 	stream, err := c.cc.NewStream(ctx, &GatewaySecrets_ServiceDesc.Streams[0], GatewaySecrets_Follow_FullMethodName, cOpts...)
 	if err != nil {
 		return nil, err
 	}
-	x := &grpc.GenericClientStream[workload.SecretReport, workload.SecretNames]{ClientStream: stream}
+	x := &grpc.GenericClientStream[workloadpb.SecretReport, workloadpb.SecretNames]{ClientStream: stream}
 	return x, nil
 }
 
 // This type alias is provided for backwards compatibility with existing code that references the prior non-generic stream type by name.
-type GatewaySecrets_FollowClient = grpc.BidiStreamingClient[workload.SecretReport, workload.SecretNames]
+type GatewaySecrets_FollowClient = grpc.BidiStreamingClient[workloadpb.SecretReport, workloadpb.SecretNames]
 
 // GatewaySecretsServer is the server API for GatewaySecrets service.
 // All implementations must embed UnimplementedGatewaySecretsServer
@@ -268,7 +268,7 @@ type GatewaySecrets_FollowClient = grpc.BidiStreamingClient[workload.SecretRepor
 //
 // GatewaySecrets names the Kubernetes Secrets that a gateway is to read, and carries what it finds.
 type GatewaySecretsServer interface {
-	Follow(grpc.BidiStreamingServer[workload.SecretReport, workload.SecretNames]) error
+	Follow(grpc.BidiStreamingServer[workloadpb.SecretReport, workloadpb.SecretNames]) error
 	mustEmbedUnimplementedGatewaySecretsServer()
 }
 
@@ -279,7 +279,7 @@ type GatewaySecretsServer interface {
 // pointer dereference when methods are called.
 type UnimplementedGatewaySecretsServer struct{}
 
-func (UnimplementedGatewaySecretsServer) Follow(grpc.BidiStreamingServer[workload.SecretReport, workload.SecretNames]) error {
+func (UnimplementedGatewaySecretsServer) Follow(grpc.BidiStreamingServer[workloadpb.SecretReport, workloadpb.SecretNames]) error {
 	return status.Error(codes.Unimplemented, "method Follow not implemented")
 }
 func (UnimplementedGatewaySecretsServer) mustEmbedUnimplementedGatewaySecretsServer() {}
@@ -304,11 +304,11 @@ func RegisterGatewaySecretsServer(s grpc.ServiceRegistrar, srv GatewaySecretsSer
 }
 
 func _GatewaySecrets_Follow_Handler(srv interface{}, stream grpc.ServerStream) error {
-	return srv.(GatewaySecretsServer).Follow(&grpc.GenericServerStream[workload.SecretReport, workload.SecretNames]{ServerStream: stream})
+	return srv.(GatewaySecretsServer).Follow(&grpc.GenericServerStream[workloadpb.SecretReport, workloadpb.SecretNames]{ServerStream: stream})
 }
 
 // This type alias is provided for backwards compatibility with existing code that references the prior non-generic stream type by name.
-type GatewaySecrets_FollowServer = grpc.BidiStreamingServer[workload.SecretReport, workload.SecretNames]
+type GatewaySecrets_FollowServer = grpc.BidiStreamingServer[workloadpb.SecretReport, workloadpb.SecretNames]
 
 // GatewaySecrets_ServiceDesc is the grpc.ServiceDesc for GatewaySecrets service.
 // It's only intended for direct use with grpc.RegisterService,
@@ -338,7 +338,7 @@ const (
 //
 // Inspection lets a control plane ask its proxies. The agent opens the stream, so that nothing listens at the proxy.
 type InspectionClient interface {
-	Inspect(ctx context.Context, opts ...grpc.CallOption) (grpc.BidiStreamingClient[workload.Answer, workload.Question], error)
+	Inspect(ctx context.Context, opts ...grpc.CallOption) (grpc.BidiStreamingClient[workloadpb.Answer, workloadpb.Question], error)
 }
 
 type inspectionClient struct {
@@ -349,18 +349,18 @@ func NewInspectionClient(cc grpc.ClientConnInterface) InspectionClient {
 	return &inspectionClient{cc}
 }
 
-func (c *inspectionClient) Inspect(ctx context.Context, opts ...grpc.CallOption) (grpc.BidiStreamingClient[workload.Answer, workload.Question], error) {
+func (c *inspectionClient) Inspect(ctx context.Context, opts ...grpc.CallOption) (grpc.BidiStreamingClient[workloadpb.Answer, workloadpb.Question], error) {
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
 	stream, err := c.cc.NewStream(ctx, &Inspection_ServiceDesc.Streams[0], Inspection_Inspect_FullMethodName, cOpts...)
 	if err != nil {
 		return nil, err
 	}
-	x := &grpc.GenericClientStream[workload.Answer, workload.Question]{ClientStream: stream}
+	x := &grpc.GenericClientStream[workloadpb.Answer, workloadpb.Question]{ClientStream: stream}
 	return x, nil
 }
 
 // This type alias is provided for backwards compatibility with existing code that references the prior non-generic stream type by name.
-type Inspection_InspectClient = grpc.BidiStreamingClient[workload.Answer, workload.Question]
+type Inspection_InspectClient = grpc.BidiStreamingClient[workloadpb.Answer, workloadpb.Question]
 
 // InspectionServer is the server API for Inspection service.
 // All implementations must embed UnimplementedInspectionServer
@@ -368,7 +368,7 @@ type Inspection_InspectClient = grpc.BidiStreamingClient[workload.Answer, worklo
 //
 // Inspection lets a control plane ask its proxies. The agent opens the stream, so that nothing listens at the proxy.
 type InspectionServer interface {
-	Inspect(grpc.BidiStreamingServer[workload.Answer, workload.Question]) error
+	Inspect(grpc.BidiStreamingServer[workloadpb.Answer, workloadpb.Question]) error
 	mustEmbedUnimplementedInspectionServer()
 }
 
@@ -379,7 +379,7 @@ type InspectionServer interface {
 // pointer dereference when methods are called.
 type UnimplementedInspectionServer struct{}
 
-func (UnimplementedInspectionServer) Inspect(grpc.BidiStreamingServer[workload.Answer, workload.Question]) error {
+func (UnimplementedInspectionServer) Inspect(grpc.BidiStreamingServer[workloadpb.Answer, workloadpb.Question]) error {
 	return status.Error(codes.Unimplemented, "method Inspect not implemented")
 }
 func (UnimplementedInspectionServer) mustEmbedUnimplementedInspectionServer() {}
@@ -404,11 +404,11 @@ func RegisterInspectionServer(s grpc.ServiceRegistrar, srv InspectionServer) {
 }
 
 func _Inspection_Inspect_Handler(srv interface{}, stream grpc.ServerStream) error {
-	return srv.(InspectionServer).Inspect(&grpc.GenericServerStream[workload.Answer, workload.Question]{ServerStream: stream})
+	return srv.(InspectionServer).Inspect(&grpc.GenericServerStream[workloadpb.Answer, workloadpb.Question]{ServerStream: stream})
 }
 
 // This type alias is provided for backwards compatibility with existing code that references the prior non-generic stream type by name.
-type Inspection_InspectServer = grpc.BidiStreamingServer[workload.Answer, workload.Question]
+type Inspection_InspectServer = grpc.BidiStreamingServer[workloadpb.Answer, workloadpb.Question]
 
 // Inspection_ServiceDesc is the grpc.ServiceDesc for Inspection service.
 // It's only intended for direct use with grpc.RegisterService,
@@ -438,7 +438,7 @@ const (
 //
 // Traffic carries what the calls of a proxy amount to.
 type TrafficClient interface {
-	Report(ctx context.Context, opts ...grpc.CallOption) (grpc.BidiStreamingClient[workload.TrafficReport, workload.TrafficAck], error)
+	Report(ctx context.Context, opts ...grpc.CallOption) (grpc.BidiStreamingClient[workloadpb.TrafficReport, workloadpb.TrafficAck], error)
 }
 
 type trafficClient struct {
@@ -449,18 +449,18 @@ func NewTrafficClient(cc grpc.ClientConnInterface) TrafficClient {
 	return &trafficClient{cc}
 }
 
-func (c *trafficClient) Report(ctx context.Context, opts ...grpc.CallOption) (grpc.BidiStreamingClient[workload.TrafficReport, workload.TrafficAck], error) {
+func (c *trafficClient) Report(ctx context.Context, opts ...grpc.CallOption) (grpc.BidiStreamingClient[workloadpb.TrafficReport, workloadpb.TrafficAck], error) {
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
 	stream, err := c.cc.NewStream(ctx, &Traffic_ServiceDesc.Streams[0], Traffic_Report_FullMethodName, cOpts...)
 	if err != nil {
 		return nil, err
 	}
-	x := &grpc.GenericClientStream[workload.TrafficReport, workload.TrafficAck]{ClientStream: stream}
+	x := &grpc.GenericClientStream[workloadpb.TrafficReport, workloadpb.TrafficAck]{ClientStream: stream}
 	return x, nil
 }
 
 // This type alias is provided for backwards compatibility with existing code that references the prior non-generic stream type by name.
-type Traffic_ReportClient = grpc.BidiStreamingClient[workload.TrafficReport, workload.TrafficAck]
+type Traffic_ReportClient = grpc.BidiStreamingClient[workloadpb.TrafficReport, workloadpb.TrafficAck]
 
 // TrafficServer is the server API for Traffic service.
 // All implementations must embed UnimplementedTrafficServer
@@ -468,7 +468,7 @@ type Traffic_ReportClient = grpc.BidiStreamingClient[workload.TrafficReport, wor
 //
 // Traffic carries what the calls of a proxy amount to.
 type TrafficServer interface {
-	Report(grpc.BidiStreamingServer[workload.TrafficReport, workload.TrafficAck]) error
+	Report(grpc.BidiStreamingServer[workloadpb.TrafficReport, workloadpb.TrafficAck]) error
 	mustEmbedUnimplementedTrafficServer()
 }
 
@@ -479,7 +479,7 @@ type TrafficServer interface {
 // pointer dereference when methods are called.
 type UnimplementedTrafficServer struct{}
 
-func (UnimplementedTrafficServer) Report(grpc.BidiStreamingServer[workload.TrafficReport, workload.TrafficAck]) error {
+func (UnimplementedTrafficServer) Report(grpc.BidiStreamingServer[workloadpb.TrafficReport, workloadpb.TrafficAck]) error {
 	return status.Error(codes.Unimplemented, "method Report not implemented")
 }
 func (UnimplementedTrafficServer) mustEmbedUnimplementedTrafficServer() {}
@@ -504,11 +504,11 @@ func RegisterTrafficServer(s grpc.ServiceRegistrar, srv TrafficServer) {
 }
 
 func _Traffic_Report_Handler(srv interface{}, stream grpc.ServerStream) error {
-	return srv.(TrafficServer).Report(&grpc.GenericServerStream[workload.TrafficReport, workload.TrafficAck]{ServerStream: stream})
+	return srv.(TrafficServer).Report(&grpc.GenericServerStream[workloadpb.TrafficReport, workloadpb.TrafficAck]{ServerStream: stream})
 }
 
 // This type alias is provided for backwards compatibility with existing code that references the prior non-generic stream type by name.
-type Traffic_ReportServer = grpc.BidiStreamingServer[workload.TrafficReport, workload.TrafficAck]
+type Traffic_ReportServer = grpc.BidiStreamingServer[workloadpb.TrafficReport, workloadpb.TrafficAck]
 
 // Traffic_ServiceDesc is the grpc.ServiceDesc for Traffic service.
 // It's only intended for direct use with grpc.RegisterService,
@@ -538,7 +538,7 @@ const (
 //
 // Signals carries spans and logs of single calls, in OpenTelemetry's form.
 type SignalsClient interface {
-	Tell(ctx context.Context, in *workload.SignalsRequest, opts ...grpc.CallOption) (*workload.SignalsResponse, error)
+	Tell(ctx context.Context, in *workloadpb.SignalsRequest, opts ...grpc.CallOption) (*workloadpb.SignalsResponse, error)
 }
 
 type signalsClient struct {
@@ -549,9 +549,9 @@ func NewSignalsClient(cc grpc.ClientConnInterface) SignalsClient {
 	return &signalsClient{cc}
 }
 
-func (c *signalsClient) Tell(ctx context.Context, in *workload.SignalsRequest, opts ...grpc.CallOption) (*workload.SignalsResponse, error) {
+func (c *signalsClient) Tell(ctx context.Context, in *workloadpb.SignalsRequest, opts ...grpc.CallOption) (*workloadpb.SignalsResponse, error) {
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
-	out := new(workload.SignalsResponse)
+	out := new(workloadpb.SignalsResponse)
 	err := c.cc.Invoke(ctx, Signals_Tell_FullMethodName, in, out, cOpts...)
 	if err != nil {
 		return nil, err
@@ -565,7 +565,7 @@ func (c *signalsClient) Tell(ctx context.Context, in *workload.SignalsRequest, o
 //
 // Signals carries spans and logs of single calls, in OpenTelemetry's form.
 type SignalsServer interface {
-	Tell(context.Context, *workload.SignalsRequest) (*workload.SignalsResponse, error)
+	Tell(context.Context, *workloadpb.SignalsRequest) (*workloadpb.SignalsResponse, error)
 	mustEmbedUnimplementedSignalsServer()
 }
 
@@ -576,7 +576,7 @@ type SignalsServer interface {
 // pointer dereference when methods are called.
 type UnimplementedSignalsServer struct{}
 
-func (UnimplementedSignalsServer) Tell(context.Context, *workload.SignalsRequest) (*workload.SignalsResponse, error) {
+func (UnimplementedSignalsServer) Tell(context.Context, *workloadpb.SignalsRequest) (*workloadpb.SignalsResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method Tell not implemented")
 }
 func (UnimplementedSignalsServer) mustEmbedUnimplementedSignalsServer() {}
@@ -601,7 +601,7 @@ func RegisterSignalsServer(s grpc.ServiceRegistrar, srv SignalsServer) {
 }
 
 func _Signals_Tell_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
-	in := new(workload.SignalsRequest)
+	in := new(workloadpb.SignalsRequest)
 	if err := dec(in); err != nil {
 		return nil, err
 	}
@@ -613,7 +613,7 @@ func _Signals_Tell_Handler(srv interface{}, ctx context.Context, dec func(interf
 		FullMethod: Signals_Tell_FullMethodName,
 	}
 	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
-		return srv.(SignalsServer).Tell(ctx, req.(*workload.SignalsRequest))
+		return srv.(SignalsServer).Tell(ctx, req.(*workloadpb.SignalsRequest))
 	}
 	return interceptor(ctx, in, info, handler)
 }
@@ -644,7 +644,7 @@ const (
 //
 // Tap shows a proxy's calls as they happen, while somebody looks. The agent opens the stream.
 type TapClient interface {
-	Tap(ctx context.Context, opts ...grpc.CallOption) (grpc.BidiStreamingClient[tap.Told, tap.Wishes], error)
+	Tap(ctx context.Context, opts ...grpc.CallOption) (grpc.BidiStreamingClient[tappb.Told, tappb.Wishes], error)
 }
 
 type tapClient struct {
@@ -655,18 +655,18 @@ func NewTapClient(cc grpc.ClientConnInterface) TapClient {
 	return &tapClient{cc}
 }
 
-func (c *tapClient) Tap(ctx context.Context, opts ...grpc.CallOption) (grpc.BidiStreamingClient[tap.Told, tap.Wishes], error) {
+func (c *tapClient) Tap(ctx context.Context, opts ...grpc.CallOption) (grpc.BidiStreamingClient[tappb.Told, tappb.Wishes], error) {
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
 	stream, err := c.cc.NewStream(ctx, &Tap_ServiceDesc.Streams[0], Tap_Tap_FullMethodName, cOpts...)
 	if err != nil {
 		return nil, err
 	}
-	x := &grpc.GenericClientStream[tap.Told, tap.Wishes]{ClientStream: stream}
+	x := &grpc.GenericClientStream[tappb.Told, tappb.Wishes]{ClientStream: stream}
 	return x, nil
 }
 
 // This type alias is provided for backwards compatibility with existing code that references the prior non-generic stream type by name.
-type Tap_TapClient = grpc.BidiStreamingClient[tap.Told, tap.Wishes]
+type Tap_TapClient = grpc.BidiStreamingClient[tappb.Told, tappb.Wishes]
 
 // TapServer is the server API for Tap service.
 // All implementations must embed UnimplementedTapServer
@@ -674,7 +674,7 @@ type Tap_TapClient = grpc.BidiStreamingClient[tap.Told, tap.Wishes]
 //
 // Tap shows a proxy's calls as they happen, while somebody looks. The agent opens the stream.
 type TapServer interface {
-	Tap(grpc.BidiStreamingServer[tap.Told, tap.Wishes]) error
+	Tap(grpc.BidiStreamingServer[tappb.Told, tappb.Wishes]) error
 	mustEmbedUnimplementedTapServer()
 }
 
@@ -685,7 +685,7 @@ type TapServer interface {
 // pointer dereference when methods are called.
 type UnimplementedTapServer struct{}
 
-func (UnimplementedTapServer) Tap(grpc.BidiStreamingServer[tap.Told, tap.Wishes]) error {
+func (UnimplementedTapServer) Tap(grpc.BidiStreamingServer[tappb.Told, tappb.Wishes]) error {
 	return status.Error(codes.Unimplemented, "method Tap not implemented")
 }
 func (UnimplementedTapServer) mustEmbedUnimplementedTapServer() {}
@@ -710,11 +710,11 @@ func RegisterTapServer(s grpc.ServiceRegistrar, srv TapServer) {
 }
 
 func _Tap_Tap_Handler(srv interface{}, stream grpc.ServerStream) error {
-	return srv.(TapServer).Tap(&grpc.GenericServerStream[tap.Told, tap.Wishes]{ServerStream: stream})
+	return srv.(TapServer).Tap(&grpc.GenericServerStream[tappb.Told, tappb.Wishes]{ServerStream: stream})
 }
 
 // This type alias is provided for backwards compatibility with existing code that references the prior non-generic stream type by name.
-type Tap_TapServer = grpc.BidiStreamingServer[tap.Told, tap.Wishes]
+type Tap_TapServer = grpc.BidiStreamingServer[tappb.Told, tappb.Wishes]
 
 // Tap_ServiceDesc is the grpc.ServiceDesc for Tap service.
 // It's only intended for direct use with grpc.RegisterService,

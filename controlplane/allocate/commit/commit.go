@@ -19,12 +19,10 @@ import (
 	"time"
 
 	"isthmus.dev/isthmus/controlplane/allocate"
-	"isthmus.dev/isthmus/controlplane/internal/podslot"
-	"isthmus.dev/isthmus/controlplane/internal/routedhost"
 	"isthmus.dev/isthmus/controlplane/world"
-	"isthmus.dev/isthmus/internal/limits"
-	"isthmus.dev/isthmus/internal/pmap"
+	"isthmus.dev/isthmus/internal/immutable"
 	"isthmus.dev/isthmus/mesh"
+	"isthmus.dev/isthmus/mesh/limits"
 )
 
 // Store keeps what is allocated.
@@ -43,7 +41,7 @@ type Config struct {
 	Send     func(context.Context, ...mesh.Update) error
 	Logger   *slog.Logger
 	// Moved delivers the reports of east-west gateways. It may be nil.
-	Moved <-chan podslot.Moved
+	Moved <-chan allocate.MovedPod
 	// SlotLimit is the greatest number of slots of a service; 0 means allocate.SlotLimit.
 	SlotLimit int
 	// Leap is for a store that writes slots behind, so that a predecessor may have published generations that it does not have: a slot whose pods
@@ -123,11 +121,11 @@ func (c *Committer) Run(ctx context.Context) error {
 	ticker := time.NewTicker(look)
 	defer ticker.Stop()
 	for {
-		var reports <-chan podslot.Moved
+		var reports <-chan allocate.MovedPod
 		if c.seen.Ready {
 			reports = c.config.Moved
 		}
-		var report podslot.Moved
+		var report allocate.MovedPod
 		select {
 		case <-ctx.Done():
 			return nil
@@ -281,7 +279,7 @@ func (c *Committer) observe(now time.Time) {
 		return // what is missing may only not be loaded yet
 	}
 	c.seen = s
-	for name := range pmap.Diff(old.Services, s.Services) {
+	for name := range immutable.Diff(old.Services, s.Services) {
 		if name.IsRival() {
 			continue // it shares the address of its host
 		}
@@ -289,7 +287,7 @@ func (c *Committer) observe(now time.Time) {
 		c.wantSet(s, name, now)
 		c.services[name] = true
 	}
-	for name := range pmap.Diff(old.Imports, s.Imports) {
+	for name := range immutable.Diff(old.Imports, s.Imports) {
 		c.wantSet(s, name, now)
 		for host := range old.Imports.At(name).RemotePods() {
 			c.want(host, false, "", now)
@@ -298,10 +296,10 @@ func (c *Committer) observe(now time.Time) {
 			c.want(host, true, of, now)
 		}
 	}
-	for name := range pmap.Diff(old.Backends, s.Backends) {
+	for name := range immutable.Diff(old.Backends, s.Backends) {
 		c.services[name] = true
 	}
-	for host := range pmap.Diff(old.Rules, s.Rules) {
+	for host := range immutable.Diff(old.Rules, s.Rules) {
 		if name, _, ok := mesh.ParseHost(host); ok {
 			c.services[name] = true
 		}
@@ -314,17 +312,17 @@ func (c *Committer) observe(now time.Time) {
 
 func (c *Committer) wantLocal(s *world.Snapshot, name mesh.ServiceName, now time.Time) {
 	service, host := s.Services.At(name), name.LocalHost()
-	c.want(host, service != nil && !service.Address.IsValid() && !service.Headless || routedhost.Is(s, host), "", now)
+	c.want(host, service != nil && !service.Address.IsValid() && !service.Headless || world.IsRoutedHost(s, host), "", now)
 }
 
 // wantRouted follows the names that need an address only for their routes.
 func (c *Committer) wantRouted(old, s *world.Snapshot, now time.Time) {
-	hosts := slices.Collect(pmap.Diff(old.Rules, s.Rules))
+	hosts := slices.Collect(immutable.Diff(old.Rules, s.Rules))
 	if old.Mesh != s.Mesh {
 		hosts = slices.AppendSeq(hosts, s.Rules.Keys())
 	}
 	for _, host := range hosts {
-		if routedhost.Is(old, host) != routedhost.Is(s, host) {
+		if world.IsRoutedHost(old, host) != world.IsRoutedHost(s, host) {
 			name, _ := mesh.ServiceOf(host)
 			c.wantLocal(s, name, now)
 		}

@@ -12,7 +12,6 @@ import (
 	"time"
 
 	"isthmus.dev/isthmus/controlplane/allocate"
-	"isthmus.dev/isthmus/controlplane/internal/podslot"
 	"isthmus.dev/isthmus/controlplane/world"
 	"isthmus.dev/isthmus/mesh"
 )
@@ -28,7 +27,7 @@ type registry struct {
 	broken  error
 	largest int
 	leap    uint32
-	moved   chan podslot.Moved
+	moved   chan allocate.MovedPod
 }
 
 func newRegistry() *registry {

@@ -8,14 +8,14 @@ import (
 	"testing/synctest"
 	"time"
 
-	"isthmus.dev/isthmus/controlplane/internal/podslot"
+	"isthmus.dev/isthmus/controlplane/allocate"
 	"isthmus.dev/isthmus/mesh"
 )
 
 func TestMovedSlotGetsANewGenerationBeforeItIsConfirmed(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newRegistry()
-		r.moved = make(chan podslot.Moved)
+		r.moved = make(chan allocate.MovedPod)
 		pod := func(name, address string, ready bool) mesh.Update {
 			return mesh.SetWorkload{Workload: &mesh.Workload{
 				Name: mesh.WorkloadName{Namespace: "shop", Name: name}, Labels: map[string]string{"app": "ratings"},
@@ -38,8 +38,8 @@ func TestMovedSlotGetsANewGenerationBeforeItIsConfirmed(t *testing.T) {
 		expect("at the start", 0, 1, 1, 1)
 		r.set(func(r *registry) { r.broken = errors.New("unavailable") })
 		host := ratings.ClusterSetHost()
-		r.moved <- podslot.Moved{Done: func() { confirmed <- struct{}{} }, Names: []string{
-			mesh.SlotSNI(1+podslot.Stride, 80, "", host), mesh.SlotSNI(2, 80, "", host), mesh.SNI(80, "", host), "s0",
+		r.moved <- allocate.MovedPod{Done: func() { confirmed <- struct{}{} }, Names: []string{
+			mesh.SlotSNI(1+allocate.SlotStride, 80, "", host), mesh.SlotSNI(2, 80, "", host), mesh.SNI(80, "", host), "s0",
 		}}
 		expect("while the registry is down", 0, 1, 1, 1)
 		r.set(func(r *registry) { r.broken = nil })

@@ -20,8 +20,8 @@ import (
 	"isthmus.dev/isthmus/controlplane/inject"
 	"isthmus.dev/isthmus/internal/hint"
 	"isthmus.dev/isthmus/internal/httpserver"
-	"isthmus.dev/isthmus/internal/istiotrust"
 	"isthmus.dev/isthmus/mesh"
+	"isthmus.dev/isthmus/rule/istiotrust"
 )
 
 // Path is where the API server asks.

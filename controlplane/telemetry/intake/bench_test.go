@@ -15,11 +15,11 @@ import (
 	"google.golang.org/grpc/credentials/insecure"
 
 	"isthmus.dev/isthmus/api/rpc/workloadrpc"
-	"isthmus.dev/isthmus/api/workload"
+	"isthmus.dev/isthmus/api/workloadpb"
 	"isthmus.dev/isthmus/controlplane/telemetry"
 	"isthmus.dev/isthmus/mesh"
 	"isthmus.dev/isthmus/mesh/traffic"
-	"isthmus.dev/isthmus/proxy/metrics"
+	"isthmus.dev/isthmus/proxy/telemetry/metrics"
 	"isthmus.dev/isthmus/trust/identity"
 )
 
@@ -37,13 +37,13 @@ type deaf struct {
 }
 
 func (deaf) Report(stream workloadrpc.Traffic_ReportServer) error {
-	for err := stream.Send(&workload.TrafficAck{}); ; {
+	for err := stream.Send(&workloadpb.TrafficAck{}); ; {
 		if err != nil {
 			return err
 		}
-		var r *workload.TrafficReport
+		var r *workloadpb.TrafficReport
 		if r, err = stream.Recv(); err == nil {
-			err = stream.Send(&workload.TrafficAck{Number: r.GetNumber()})
+			err = stream.Send(&workloadpb.TrafficAck{Number: r.GetNumber()})
 		}
 	}
 }

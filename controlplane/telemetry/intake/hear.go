@@ -6,9 +6,9 @@ import (
 	"time"
 	"unique"
 
-	"isthmus.dev/isthmus/api/workload"
-	"isthmus.dev/isthmus/internal/denial"
+	"isthmus.dev/isthmus/api/workloadpb"
 	"isthmus.dev/isthmus/mesh"
+	"isthmus.dev/isthmus/mesh/denial"
 	"isthmus.dev/isthmus/mesh/traffic"
 )
 
@@ -33,7 +33,7 @@ type hearer struct {
 }
 
 // hear reads the next report. Its error says what no agent of ours says; the stream is over then.
-func (h *hearer) hear(r *workload.TrafficReport) ([]moved, error) {
+func (h *hearer) hear(r *workloadpb.TrafficReport) ([]moved, error) {
 	if len(r.GetCounting()) > maxCounting {
 		return nil, fmt.Errorf("metrics session ID has %d bytes (limit %d)", len(r.Counting), maxCounting)
 	}
@@ -70,7 +70,7 @@ func (h *hearer) hear(r *workload.TrafficReport) ([]moved, error) {
 	return out, nil
 }
 
-func seriesOf(s *workload.TrafficSeries) (traffic.Series, error) {
+func seriesOf(s *workloadpb.TrafficSeries) (traffic.Series, error) {
 	p := s.GetPeer()
 	peer := traffic.Party{
 		Cluster: mesh.ClusterName(p.GetCluster()), Namespace: p.GetNamespace(), Workload: p.GetWorkload(), App: p.GetApp(), Version: p.GetVersion(), Principal: p.GetPrincipal(),
@@ -92,7 +92,7 @@ func seriesOf(s *workload.TrafficSeries) (traffic.Series, error) {
 	return out, out.Validate()
 }
 
-func countsOf(c *workload.TrafficCounts) (traffic.Counts, error) {
+func countsOf(c *workloadpb.TrafficCounts) (traffic.Counts, error) {
 	out := traffic.Counts{
 		Milliseconds: c.GetMilliseconds(), Attempts: c.GetAttempts(), Opened: c.GetOpened(), Closed: c.GetClosed(), Sent: c.GetSent(), Received: c.GetReceived(),
 		Denied: c.GetDenied(), Open: c.GetOpen(), Interrupted: c.GetInterrupted(),

@@ -8,14 +8,14 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
-	"isthmus.dev/isthmus/api/workload"
+	"isthmus.dev/isthmus/api/workloadpb"
 	"isthmus.dev/isthmus/mesh"
 	"isthmus.dev/isthmus/mesh/traffic"
-	"isthmus.dev/isthmus/proxy/metrics"
+	"isthmus.dev/isthmus/proxy/telemetry/metrics"
 )
 
 // told is a batch of every kind of count, as an agent tells it.
-func told() (*metrics.Batch, *workload.TrafficReport) {
+func told() (*metrics.Batch, *workloadpb.TrafficReport) {
 	m := metrics.Moved{
 		Series: traffic.Series{
 			Reporter: traffic.Destination, Service: "reviews.shop.svc.clusterset.local", Protocol: mesh.GRPC, Code: 200, GRPC: "14", Flags: "UF,URX",
@@ -38,20 +38,20 @@ func TestHear(t *testing.T) {
 }
 
 func TestRefused(t *testing.T) {
-	for why, change := range map[string]func(*workload.TrafficReport){
-		"no counting":                func(r *workload.TrafficReport) { r.Counting = nil },
-		"a name without end":         func(r *workload.TrafficReport) { r.Counting = make([]byte, 17) },
-		"no number":                  func(r *workload.TrafficReport) { r.Number = 0 },
-		"a series nobody has named":  func(r *workload.TrafficReport) { r.Counts[0].Series = math.MaxUint32 },
-		"too many series":            func(r *workload.TrafficReport) { r.Series = make([]*workload.TrafficSeries, maxSeries+1) },
-		"too many counts":            func(r *workload.TrafficReport) { r.Counts = make([]*workload.TrafficCounts, maxSeries+1) },
-		"buckets beyond the last":    func(r *workload.TrafficReport) { r.Counts[0].First++ },
-		"a bucket of another planet": func(r *workload.TrafficReport) { r.Counts[0].First = math.MaxUint32 },
-		"more bytes than there are":  func(r *workload.TrafficReport) { r.Counts[0].Sent = math.MaxUint64 },
-		"no time":                    func(r *workload.TrafficReport) { r.Counts[0].Milliseconds = math.NaN() },
-		"a label of a megabyte":      func(r *workload.TrafficReport) { r.Series[0].Peer.App = strings.Repeat("a", 1<<20) },
-		"a label with a line's end":  func(r *workload.TrafficReport) { r.Series[0].Peer.Cluster = "west\n" },
-		"a code beyond all":          func(r *workload.TrafficReport) { r.Series[0].Code = 1<<16 + 200 },
+	for why, change := range map[string]func(*workloadpb.TrafficReport){
+		"no counting":                func(r *workloadpb.TrafficReport) { r.Counting = nil },
+		"a name without end":         func(r *workloadpb.TrafficReport) { r.Counting = make([]byte, 17) },
+		"no number":                  func(r *workloadpb.TrafficReport) { r.Number = 0 },
+		"a series nobody has named":  func(r *workloadpb.TrafficReport) { r.Counts[0].Series = math.MaxUint32 },
+		"too many series":            func(r *workloadpb.TrafficReport) { r.Series = make([]*workloadpb.TrafficSeries, maxSeries+1) },
+		"too many counts":            func(r *workloadpb.TrafficReport) { r.Counts = make([]*workloadpb.TrafficCounts, maxSeries+1) },
+		"buckets beyond the last":    func(r *workloadpb.TrafficReport) { r.Counts[0].First++ },
+		"a bucket of another planet": func(r *workloadpb.TrafficReport) { r.Counts[0].First = math.MaxUint32 },
+		"more bytes than there are":  func(r *workloadpb.TrafficReport) { r.Counts[0].Sent = math.MaxUint64 },
+		"no time":                    func(r *workloadpb.TrafficReport) { r.Counts[0].Milliseconds = math.NaN() },
+		"a label of a megabyte":      func(r *workloadpb.TrafficReport) { r.Series[0].Peer.App = strings.Repeat("a", 1<<20) },
+		"a label with a line's end":  func(r *workloadpb.TrafficReport) { r.Series[0].Peer.Cluster = "west\n" },
+		"a code beyond all":          func(r *workloadpb.TrafficReport) { r.Series[0].Code = 1<<16 + 200 },
 	} {
 		_, report := told()
 		change(report)
@@ -93,7 +93,7 @@ func FuzzHear(f *testing.F) {
 	f.Fuzz(func(t *testing.T, first, second []byte) {
 		var h hearer
 		for _, text := range [][]byte{first, second} {
-			var r workload.TrafficReport
+			var r workloadpb.TrafficReport
 			if proto.Unmarshal(text, &r) != nil {
 				return
 			}

@@ -16,12 +16,12 @@ import (
 	"google.golang.org/grpc/credentials/insecure"
 
 	"isthmus.dev/isthmus/api/rpc/workloadrpc"
-	"isthmus.dev/isthmus/api/workload"
+	"isthmus.dev/isthmus/api/workloadpb"
 	"isthmus.dev/isthmus/controlplane/telemetry"
-	"isthmus.dev/isthmus/internal/testport"
 	"isthmus.dev/isthmus/mesh"
 	"isthmus.dev/isthmus/mesh/traffic"
-	"isthmus.dev/isthmus/proxy/metrics/collector"
+	proxytelemetry "isthmus.dev/isthmus/proxy/telemetry"
+	"isthmus.dev/isthmus/test/kit/testport"
 	"isthmus.dev/isthmus/trust/identity"
 )
 
@@ -90,7 +90,7 @@ type deafened struct {
 }
 
 func (d deafened) SendMsg(m any) error {
-	if m.(*workload.TrafficAck).GetNumber() > 0 && d.deaf.Swap(false) {
+	if m.(*workloadpb.TrafficAck).GetNumber() > 0 && d.deaf.Swap(false) {
 		return errors.New("the connection broke")
 	}
 	return d.ServerStream.SendMsg(m)
@@ -150,13 +150,13 @@ func (c *controlPlane) await(why string, want uint64) {
 // agent reports to a control plane until it is killed.
 type agent struct {
 	t *testing.T
-	*collector.Collector
+	*proxytelemetry.Collector
 	kill func()
 }
 
 func startAgent(t *testing.T, c *controlPlane) *agent {
 	t.Helper()
-	a := &agent{t: t, Collector: collector.New(func() traffic.Party { return traffic.Party{Cluster: "west", Workload: "somebody-else"} }, slog.New(slog.DiscardHandler))}
+	a := &agent{t: t, Collector: proxytelemetry.NewCollector(func() traffic.Party { return traffic.Party{Cluster: "west", Workload: "somebody-else"} }, slog.New(slog.DiscardHandler))}
 	conn, err := grpc.NewClient(c.address, grpc.WithTransportCredentials(insecure.NewCredentials()))
 	if err != nil {
 		t.Fatal(err)

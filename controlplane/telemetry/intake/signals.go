@@ -11,8 +11,8 @@ import (
 	"golang.org/x/time/rate"
 
 	"isthmus.dev/isthmus/api/rpc/workloadrpc"
-	"isthmus.dev/isthmus/api/workload"
-	"isthmus.dev/isthmus/controlplane/trace"
+	"isthmus.dev/isthmus/api/workloadpb"
+	"isthmus.dev/isthmus/controlplane/telemetry/trace"
 	"isthmus.dev/isthmus/mesh/traffic"
 	"isthmus.dev/isthmus/trust/identity"
 )
@@ -63,7 +63,7 @@ func NewSignals(c SignalsConfig) *Signals {
 }
 
 // Tell takes what one agent has. It never refuses what makes no sense: the agent would send it again.
-func (s *Signals) Tell(ctx context.Context, r *workload.SignalsRequest) (*workload.SignalsResponse, error) {
+func (s *Signals) Tell(ctx context.Context, r *workloadpb.SignalsRequest) (*workloadpb.SignalsResponse, error) {
 	proxy, err := s.config.Caller(ctx)
 	if err != nil {
 		return nil, err
@@ -87,5 +87,5 @@ func (s *Signals) Tell(ctx context.Context, r *workload.SignalsRequest) (*worklo
 			s.config.Log.Warn("spans or log records from a proxy were dropped", "workload", self.String(), "refused", refused, "lost", r.GetLost(), "err", why)
 		})
 	}
-	return &workload.SignalsResponse{}, nil
+	return &workloadpb.SignalsResponse{}, nil
 }

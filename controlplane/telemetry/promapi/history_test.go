@@ -12,13 +12,12 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
-	"isthmus.dev/isthmus/controlplane/stat"
 	"isthmus.dev/isthmus/controlplane/telemetry"
-	"isthmus.dev/isthmus/controlplane/telemetry/older"
-	"isthmus.dev/isthmus/internal/denial"
-	"isthmus.dev/isthmus/internal/promtest"
+	"isthmus.dev/isthmus/controlplane/telemetry/stat"
 	"isthmus.dev/isthmus/mesh"
+	"isthmus.dev/isthmus/mesh/denial"
 	"isthmus.dev/isthmus/mesh/traffic"
+	"isthmus.dev/isthmus/test/kit/promtest"
 )
 
 // scrapeSteps has a real Prometheus federate from a store. In each step, 30 s pass and count adds requests to the store.
@@ -77,7 +76,7 @@ func TestHistoryCompletesWindowAfterRestart(t *testing.T) {
 	after := telemetry.New(east)
 	after.Add(now.Add(-time.Minute), "east", served("web", mesh.HTTP, 200), requests)
 	queries := telemetry.NewQueries(after, slog.New(slog.DiscardHandler))
-	prom, err := older.New(older.Config{URL: address})
+	prom, err := NewOlder(OlderConfig{URL: address})
 	if err != nil {
 		t.Fatal(err)
 	}

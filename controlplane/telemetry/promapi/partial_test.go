@@ -10,7 +10,6 @@ import (
 	"time"
 
 	"isthmus.dev/isthmus/controlplane/telemetry"
-	"isthmus.dev/isthmus/controlplane/telemetry/older"
 	"isthmus.dev/isthmus/mesh"
 )
 
@@ -26,7 +25,7 @@ func TestPartialResponseIsUsedAndMarked(t *testing.T) {
 		_, _ = fmt.Fprintf(w, response, kind, fmt.Sprintf(values, now.Add(-time.Hour).Unix()))
 	}))
 	t.Cleanup(thanos.Close)
-	prom, err := older.New(older.Config{URL: thanos.URL})
+	prom, err := NewOlder(OlderConfig{URL: thanos.URL})
 	if err != nil {
 		t.Fatal(err)
 	}

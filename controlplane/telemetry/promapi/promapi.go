@@ -21,7 +21,6 @@ import (
 	"golang.org/x/net/netutil"
 
 	"isthmus.dev/isthmus/controlplane/telemetry"
-	"isthmus.dev/isthmus/controlplane/telemetry/internal/edgeview"
 	"isthmus.dev/isthmus/internal/httpserver"
 	"isthmus.dev/isthmus/internal/version"
 )
@@ -170,8 +169,8 @@ func (s *server) inTurn(w http.ResponseWriter, r *http.Request, answer func(cont
 	}
 	ctx, cancel := context.WithTimeout(r.Context(), f.timeout)
 	defer cancel()
-	if r.Header.Get(edgeview.Header) == edgeview.Value {
-		ctx = edgeview.With(ctx)
+	if r.Header.Get(telemetry.ViewHeader) == telemetry.EdgeView {
+		ctx = telemetry.WithEdgeView(ctx)
 	}
 	select {
 	case s.turns <- struct{}{}:

@@ -21,10 +21,9 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"isthmus.dev/isthmus/controlplane/telemetry"
-	"isthmus.dev/isthmus/controlplane/telemetry/older"
-	real "isthmus.dev/isthmus/internal/promtest"
 	"isthmus.dev/isthmus/mesh"
 	"isthmus.dev/isthmus/mesh/traffic"
+	"isthmus.dev/isthmus/test/kit/promtest"
 )
 
 // A real Prometheus that federates from here gives the answers that we give, within 2 %. A control plane that begins anew has it asked
@@ -52,7 +51,7 @@ func TestPrometheus(t *testing.T) {
 	if err := os.WriteFile(filepath.Join(folder, "prometheus.yml"), []byte(config), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	theirs := real.Start(t, folder)
+	theirs := promtest.Start(t, folder)
 	for scrape := range scrapes {
 		mu.Lock()
 		for range 5 {
@@ -66,7 +65,7 @@ func TestPrometheus(t *testing.T) {
 			}
 		}
 		mu.Unlock()
-		real.AwaitScrape(t, ours.URL, theirs, `sum(istio_requests_total)`, clock())
+		promtest.AwaitScrape(t, ours.URL, theirs, `sum(istio_requests_total)`, clock())
 	}
 	for _, expression := range []string{
 		`sum(istio_requests_total)`,
@@ -76,7 +75,7 @@ func TestPrometheus(t *testing.T) {
 		`sum(rate(istio_request_duration_milliseconds_sum[4m])) / sum(rate(istio_request_duration_milliseconds_count[4m]))`,
 		`count by (__name__) ({__name__=~"istio.*"})`,
 	} {
-		real.Same(t, expression, real.Vector(t, ours.URL, expression, clock()), real.Vector(t, theirs, expression, clock()))
+		promtest.Same(t, expression, promtest.Vector(t, ours.URL, expression, clock()), promtest.Vector(t, theirs, expression, clock()))
 	}
 	askOlder(t, theirs, clock(), ours.URL, anew)
 }
@@ -107,7 +106,7 @@ func askOlder(t *testing.T, theirs string, now time.Time, whole string, anew *te
 			t.Fatal(err)
 		}
 	}
-	behind, err := older.New(older.Config{URL: guard.URL, HTTP: filepath.Join(folder, "http.yml")})
+	behind, err := NewOlder(OlderConfig{URL: guard.URL, HTTP: filepath.Join(folder, "http.yml")})
 	if err != nil {
 		t.Fatal(err)
 	}

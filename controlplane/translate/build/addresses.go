@@ -7,9 +7,9 @@ import (
 	"strings"
 	"sync"
 
-	"isthmus.dev/isthmus/controlplane/internal/owners"
 	"isthmus.dev/isthmus/controlplane/translate"
-	"isthmus.dev/isthmus/internal/pmap"
+	"isthmus.dev/isthmus/controlplane/world/owners"
+	"isthmus.dev/isthmus/internal/immutable"
 	"isthmus.dev/isthmus/mesh"
 	"isthmus.dev/isthmus/xds"
 )
@@ -74,7 +74,7 @@ func (p Plan) addressesWon(h *translate.Host, port uint32, view string) []*trans
 
 // listenAtAddresses renews the listeners of the addresses that rebuilt hosts claim or claimed, and of those with another owner.
 // before are the hosts as they were.
-func (st *step) listenAtAddresses(before pmap.Map[mesh.Host, built], rebuilt map[mesh.Host]bool) {
+func (st *step) listenAtAddresses(before immutable.Map[mesh.Host, built], rebuilt map[mesh.Host]bool) {
 	stale := map[netip.Addr]*claimed{}
 	touch := func(address netip.Addr) *claimed {
 		if stale[address] == nil {

@@ -5,11 +5,10 @@ import (
 	"net/netip"
 	"slices"
 
-	"isthmus.dev/isthmus/controlplane/internal/aliases"
-	"isthmus.dev/isthmus/controlplane/internal/routedhost"
 	"isthmus.dev/isthmus/controlplane/translate"
 	"isthmus.dev/isthmus/controlplane/world"
-	"isthmus.dev/isthmus/internal/pmap"
+	"isthmus.dev/isthmus/controlplane/world/attach"
+	"isthmus.dev/isthmus/internal/immutable"
 	"isthmus.dev/isthmus/mesh"
 )
 
@@ -35,7 +34,7 @@ func anyHost(s *world.Snapshot, self translate.Self, host mesh.Host) *translate.
 		return h
 	}
 	for _, name := range s.Aliases.Of(host) {
-		if routedhost.HasRoutes(s, name) {
+		if world.HasRoutes(s, name) {
 			h.Aliases = append(h.Aliases, anyHost(s, self, name))
 		}
 	}
@@ -47,7 +46,7 @@ func anyHost(s *world.Snapshot, self translate.Self, host mesh.Host) *translate.
 
 // routesOnlyHost makes the host of an ExternalName Service, or of a name that only routes define; nil if it is neither.
 func routesOnlyHost(s *world.Snapshot, self translate.Self, host mesh.Host) *translate.Host {
-	alias, routed := s.Aliases.ByName.At(host), routedhost.Is(s, host)
+	alias, routed := s.Aliases.ByName.At(host), world.IsRoutedHost(s, host)
 	if alias == nil && !routed {
 		return nil
 	}
@@ -64,7 +63,7 @@ func routesOnlyHost(s *world.Snapshot, self translate.Self, host mesh.Host) *tra
 			h.Alias = s.VIP(h.AliasOf)
 		}
 	}
-	h.RoutesOnly, h.HostOwners, h.Ports = true, s.Mesh.Owners(), routedhost.Ports(s, host, service.Ports)
+	h.RoutesOnly, h.HostOwners, h.Ports = true, s.Mesh.Owners(), world.RoutedPorts(s, host, service.Ports)
 	return h
 }
 
@@ -74,8 +73,8 @@ func (st *step) markRoutesOnly(changed func(mesh.Host)) {
 	if now.Aliases.ByName.Len()+old.Aliases.ByName.Len() == 0 && !st.self.Protocols.RouteByHost {
 		return
 	}
-	due := slices.Collect(pmap.Diff(old.Rules, now.Rules))
-	for _, alias := range aliases.Changed(old.Aliases, now.Aliases) {
+	due := slices.Collect(immutable.Diff(old.Rules, now.Rules))
+	for _, alias := range attach.ChangedAliases(old.Aliases, now.Aliases) {
 		changed(alias)
 		changed(old.Aliases.Resolve(alias))
 		due = append(due, alias)
@@ -85,17 +84,17 @@ func (st *step) markRoutesOnly(changed func(mesh.Host)) {
 			}
 		}
 	}
-	for host := range pmap.Diff(old.VIPs, now.VIPs) {
+	for host := range immutable.Diff(old.VIPs, now.VIPs) {
 		due = append(append(due, host), now.Aliases.Of(host)...)
 	}
-	for name := range pmap.Diff(old.Services, now.Services) {
-		due = append(append(due, routedhost.Siblings(old, name.LocalHost())...), routedhost.Siblings(now, name.LocalHost())...)
+	for name := range immutable.Diff(old.Services, now.Services) {
+		due = append(append(due, world.RoutedSiblings(old, name.LocalHost())...), world.RoutedSiblings(now, name.LocalHost())...)
 	}
 	if st.everyHost {
 		due = slices.AppendSeq(slices.AppendSeq(due, now.Rules.Keys()), now.Aliases.ByName.Keys())
 	}
 	for _, host := range due {
-		if now.Aliases.ByName.At(host) != nil || routedhost.Is(now, host) {
+		if now.Aliases.ByName.At(host) != nil || world.IsRoutedHost(now, host) {
 			changed(host)
 			changed(now.Aliases.Resolve(host))
 		}

@@ -11,9 +11,9 @@ import (
 
 	"isthmus.dev/isthmus/config"
 	"isthmus.dev/isthmus/controlplane/world"
-	"isthmus.dev/isthmus/internal/byhost"
 	"isthmus.dev/isthmus/mesh"
 	"isthmus.dev/isthmus/xds"
+	"isthmus.dev/isthmus/xds/hostload"
 )
 
 const aliasedWeb = "web.shop.svc.cluster.local"
@@ -62,7 +62,7 @@ func TestAliasesAndRoutedHostsAreIncremental(t *testing.T) {
 		state = state.Apply(rapid.SliceOfN(rapid.Custom(anyAliasChange), 3, 8).Draw(t, "start")...)
 		plan, had := From(state.Snapshot(), options), map[mesh.ProxyID]Selection{}
 		// checkSelection would take a domain of the alias shop/a for a reference to its route configuration.
-		demand := demandOf(byhost.Resource, aliasedWeb, "other.example.com", "a.shop.svc.cluster.local")
+		demand := demandOf(hostload.Resource, aliasedWeb, "other.example.com", "a.shop.svc.cluster.local")
 		for range 5 {
 			state = state.Apply(anyAliasChange(t))
 			plan = plan.Step(state.Snapshot())
@@ -82,16 +82,16 @@ func TestAliasesAndRoutedHostsAreIncremental(t *testing.T) {
 func TestRouteByHostAddsNothingPerService(t *testing.T) {
 	selected := func(state world.Folded, keys ...string) string {
 		got, _ := From(state.Snapshot(), options).Select(shopSidecar, demandOf(keys...), Selection{})
-		table, _ := got.Get(xds.OnDemandType, byhost.Resource)
+		table, _ := got.Get(xds.OnDemandType, hostload.Resource)
 		return got.Version(xds.ListenerType) + got.Version(xds.ClusterType) + got.Version(xds.RouteType) + table.Version
 	}
 	off, on := byHostBase(t, ""), byHostBase(t, "routeByHost: true")
-	if plain := selected(off); plain != selected(off, byhost.Resource) || plain != selected(on) || plain == selected(on, byhost.Resource) {
+	if plain := selected(off); plain != selected(off, hostload.Resource) || plain != selected(on) || plain == selected(on, hostload.Resource) {
 		t.Error("the configuration must differ only with both the setting and an agent that supports it")
 	}
 	more := on.Apply(stored(t, "Service", "shop/new", 1, "{selector: {app: y}, ports: [{name: http, port: 80}]}"),
 		mesh.SetVIPs{VIPs: map[mesh.Host]netip.Addr{"new.shop.svc.cluster.local": netip.MustParseAddr("240.240.1.1")}})
-	if selected(on, byhost.Resource) != selected(more, byhost.Resource) {
+	if selected(on, hostload.Resource) != selected(more, hostload.Resource) {
 		t.Error("a new Service on a known port changes an unrelated sidecar")
 	}
 }

@@ -15,8 +15,8 @@ import (
 	"isthmus.dev/isthmus/config"
 	"isthmus.dev/isthmus/controlplane/translate"
 	"isthmus.dev/isthmus/controlplane/world"
-	"isthmus.dev/isthmus/internal/admission"
 	"isthmus.dev/isthmus/mesh"
+	"isthmus.dev/isthmus/rule/admission"
 	"isthmus.dev/isthmus/xds"
 )
 

@@ -1,7 +1,7 @@
 // Package build keeps the configuration of all proxies up to date at the cost of what changed.
 //
 // It is pure. A [Plan] is everything that was translated from a snapshot; [Plan.Step] takes the next snapshot, finds what
-// differs ([pmap.Diff]) and calls the functions of package translate again for that alone, once for all proxies that see it
+// differs ([immutable.Diff]) and calls the functions of package translate again for that alone, once for all proxies that see it
 // alike. What a proxy has is the union of shared parts and its own ([Plan.For]):
 //
 //	addresses    listeners at the addresses that ServiceEntries list, for most clients and for some namespaces
@@ -29,7 +29,7 @@ import (
 
 	"isthmus.dev/isthmus/controlplane/translate"
 	"isthmus.dev/isthmus/controlplane/world"
-	"isthmus.dev/isthmus/internal/pmap"
+	"isthmus.dev/isthmus/internal/immutable"
 	"isthmus.dev/isthmus/mesh"
 	"isthmus.dev/isthmus/xds"
 )
@@ -58,19 +58,19 @@ type Plan struct {
 	self    translate.Self
 	epoch   *epoch
 	// hosts are those that were built, as they were built; referrers are, by host, those whose rules name it.
-	hosts     pmap.Map[mesh.Host, built]
-	referrers pmap.Map[mesh.Host, hostSet]
+	hosts     immutable.Map[mesh.Host, built]
+	referrers immutable.Map[mesh.Host, hostSet]
 	// labelled are those of hosts whose rules choose callers by labels.
-	labelled pmap.Map[mesh.Host, built]
+	labelled immutable.Map[mesh.Host, built]
 	// rewritten counts the routes that rewrite paths, by the service that they lead to.
-	rewritten pmap.Map[mesh.ServiceName, int]
+	rewritten immutable.Map[mesh.ServiceName, int]
 	layers    layers
 	// placed are the hosts that layers have. A lazy plan has none; any other has all but unplaced.
-	placed   pmap.Map[mesh.Host, placed]
+	placed   immutable.Map[mesh.Host, placed]
 	unplaced hostSet
 	lazy     bool
 	// addresses are those that the ServiceEntries of hosts list; addressLayers have their listeners.
-	addresses      pmap.Map[netip.Addr, claimed]
+	addresses      immutable.Map[netip.Addr, claimed]
 	addressLayers  layers
 	ranged         *ranged
 	gateway        xds.State
@@ -84,7 +84,7 @@ type Plan struct {
 	telling       *telling
 }
 
-type hostSet = pmap.Map[mesh.Host, struct{}]
+type hostSet = immutable.Map[mesh.Host, struct{}]
 
 var present = new(struct{})
 

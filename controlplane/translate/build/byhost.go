@@ -8,17 +8,17 @@ import (
 	"strings"
 	"sync"
 
-	"isthmus.dev/isthmus/api/workload"
-	"isthmus.dev/isthmus/internal/byhost"
-	"isthmus.dev/isthmus/internal/pmap"
+	"isthmus.dev/isthmus/api/workloadpb"
+	"isthmus.dev/isthmus/internal/immutable"
 	"isthmus.dev/isthmus/mesh"
 	"isthmus.dev/isthmus/xds"
+	"isthmus.dev/isthmus/xds/hostload"
 )
 
 // byHostIndex is what sidecars need to route by Host and SNI.
 type byHostIndex struct {
 	// facts counts the hosts that state each fact.
-	facts pmap.Map[byhost.Fact, int]
+	facts immutable.Map[hostload.Fact, int]
 	ports []uint32 // sorted
 	// tables has the xds.State of each tableKey that was used.
 	tables *sync.Map
@@ -32,8 +32,8 @@ type tableKey struct {
 }
 
 // trackByHost follows the rebuilt hosts, and reports whether the ports have changed.
-func (st *step) trackByHost(before pmap.Map[mesh.Host, built]) (portsChanged bool) {
-	x, moved := &st.index.byHost, map[byhost.Fact]int{}
+func (st *step) trackByHost(before immutable.Map[mesh.Host, built]) (portsChanged bool) {
+	x, moved := &st.index.byHost, map[hostload.Fact]int{}
 	count := func(b *built, by int) {
 		if b != nil {
 			for _, fact := range b.host.ByHostFacts() {
@@ -47,7 +47,7 @@ func (st *step) trackByHost(before pmap.Map[mesh.Host, built]) (portsChanged boo
 	}
 	rerouted := false // the routes decide who sees such a host
 	for fact := range moved {
-		rerouted = rerouted || fact.Kind == byhost.Routed
+		rerouted = rerouted || fact.Kind == hostload.Routed
 	}
 	sameInputs := st.old.Mesh == st.new.Mesh && st.old.Aliases.ByName.Same(st.new.Aliases.ByName)
 	if !addCounts(&x.facts, moved) && !rerouted && sameInputs && x.tables != nil {
@@ -56,8 +56,8 @@ func (st *step) trackByHost(before pmap.Map[mesh.Host, built]) (portsChanged boo
 	x.tables, x.routed = &sync.Map{}, false
 	var ports []uint32
 	for fact := range x.facts.Keys() {
-		x.routed = x.routed || fact.Kind == byhost.Routed
-		if fact.Kind == byhost.HTTPPort || fact.Kind == byhost.TLSPort {
+		x.routed = x.routed || fact.Kind == hostload.Routed
+		if fact.Kind == hostload.HTTPPort || fact.Kind == hostload.TLSPort {
 			ports = append(ports, fact.Port)
 		}
 	}
@@ -67,7 +67,7 @@ func (st *step) trackByHost(before pmap.Map[mesh.Host, built]) (portsChanged boo
 }
 
 // addCounts changes counts, and reports whether a key has appeared or disappeared.
-func addCounts[K comparable](counts *pmap.Map[K, int], moved map[K]int) (keysChanged bool) {
+func addCounts[K comparable](counts *immutable.Map[K, int], moved map[K]int) (keysChanged bool) {
 	edit := counts.Edit()
 	for key, by := range moved {
 		had := *cmp.Or(counts.At(key), new(int))
@@ -82,7 +82,7 @@ func addCounts[K comparable](counts *pmap.Map[K, int], moved map[K]int) (keysCha
 	return keysChanged
 }
 
-// byHostState returns the byhost.Table of a view.
+// byHostState returns the hostload.Table of a view.
 func (p Plan) byHostState(view string, closed bool) xds.State {
 	x := p.index.byHost
 	if !x.routed {
@@ -94,15 +94,15 @@ func (p Plan) byHostState(view string, closed bool) xds.State {
 		if err != nil {
 			panic(err) // it has only strings and numbers
 		}
-		table := onDemandResource(byhost.Resource, &workload.OnDemand{ByHost: data})
+		table := onDemandResource(hostload.Resource, &workloadpb.OnDemand{ByHost: data})
 		state, _ = x.tables.LoadOrStore(tableKey{view, closed}, xds.State{}.Apply(xds.OnDemandType, []resource{table}, nil))
 	}
 	return state.(xds.State)
 }
 
-func (p Plan) byHostTable(view string, closed bool) byhost.Table {
+func (p Plan) byHostTable(view string, closed bool) hostload.Table {
 	x := p.index.byHost
-	t := byhost.Table{
+	t := hostload.Table{
 		ClusterDomain: string(p.self.Domain), RegistryOnly: closed, Silence: p.self.Protocols.DetectionTimeout(),
 		Aliases: map[string]string{},
 	}
@@ -114,9 +114,9 @@ func (p Plan) byHostTable(view string, closed bool) byhost.Table {
 	}
 	for fact := range x.facts.Keys() {
 		t.Facts = append(t.Facts, fact.Hash())
-		if fact.Kind == byhost.Domain {
+		if fact.Kind == hostload.Domain {
 			addNamespace(fact.Name)
-		} else if fact.Kind == byhost.Routed && p.hosts.At(mesh.Host(fact.Name)).host.In(view).Sees(view) {
+		} else if fact.Kind == hostload.Routed && p.hosts.At(mesh.Host(fact.Name)).host.In(view).Sees(view) {
 			names[fact.Name] = true
 		}
 	}
@@ -128,7 +128,7 @@ func (p Plan) byHostTable(view string, closed bool) byhost.Table {
 	slices.Sort(t.Facts)
 	t.Names = slices.Sorted(maps.Keys(names))
 	for _, port := range slices.Compact(slices.Clone(x.ports)) {
-		if !closed && x.facts.At(byhost.Fact{Kind: byhost.RawPort, Port: port}) == nil {
+		if !closed && x.facts.At(hostload.Fact{Kind: hostload.RawPort, Port: port}) == nil {
 			t.Inspected = append(t.Inspected, port)
 		}
 	}

@@ -8,15 +8,14 @@ import (
 	"slices"
 	"sync"
 
-	"isthmus.dev/isthmus/api/workload"
+	"isthmus.dev/isthmus/api/workloadpb"
 	"isthmus.dev/isthmus/controlplane/translate"
 	"isthmus.dev/isthmus/controlplane/world"
-	"isthmus.dev/isthmus/internal/byhost"
-	"isthmus.dev/isthmus/internal/feature"
-	"isthmus.dev/isthmus/internal/hostindex"
 	"isthmus.dev/isthmus/mesh"
 	"isthmus.dev/isthmus/rule"
 	"isthmus.dev/isthmus/xds"
+	"isthmus.dev/isthmus/xds/feature"
+	"isthmus.dev/isthmus/xds/hostload"
 )
 
 // catchAll has the inputs of the listener for the connections that have none of their own.
@@ -101,7 +100,7 @@ func (p Plan) catchAlls(c catchAll) *catchAlls {
 }
 
 func headlessTable(d *mesh.Dialled, features feature.Set) resource {
-	table := hostindex.Headless{}
+	table := hostload.Headless{}
 	for _, p := range d.Ports {
 		for _, address := range p.Addresses {
 			if address.Is4() || features.Has(feature.IPv6) { // any other sidecar's pod rejects IPv6
@@ -113,7 +112,7 @@ func headlessTable(d *mesh.Dialled, features feature.Set) resource {
 	if err != nil {
 		panic(err) // it has only strings and bytes
 	}
-	return onDemandResource(hostindex.HeadlessKey, &workload.OnDemand{Headless: data})
+	return onDemandResource(hostload.HeadlessKey, &workloadpb.OnDemand{Headless: data})
 }
 
 // catchAllVariant has the other inputs of the listener of a sidecar whose agent can load hosts.
@@ -135,8 +134,8 @@ type selectedCatchAll struct {
 // selectCatchAll returns the catch-all listener and the way through the agent. load is whether the listener uses that way.
 func (p Plan) selectCatchAll(s *Selection, namespace string, demand *Demand, load bool) xds.State {
 	v := catchAllVariant{
-		load: load, entries: p.index.external.entryVIPs > 0, byHost: p.self.Protocols.RouteByHost && demand.Keys[byhost.Resource],
-		headless: demand.Keys[hostindex.HeadlessKey],
+		load: load, entries: p.index.external.entryVIPs > 0, byHost: p.self.Protocols.RouteByHost && demand.Keys[hostload.Resource],
+		headless: demand.Keys[hostload.HeadlessKey],
 	}
 	v.allHeadless = !v.headless || demand.AllHeadless || p.seen.Mesh != nil && p.seen.Mesh.LoadAllHosts
 	next, c := selectedCatchAll{shared: p.catchAlls(s.own.rest), variant: v, except: s.except}, &s.catchAll

@@ -11,10 +11,10 @@ import (
 
 	"isthmus.dev/isthmus/controlplane/translate"
 	"isthmus.dev/isthmus/controlplane/world"
-	"isthmus.dev/isthmus/internal/hostindex"
 	"isthmus.dev/isthmus/mesh"
 	"isthmus.dev/isthmus/rule"
 	"isthmus.dev/isthmus/xds"
+	"isthmus.dev/isthmus/xds/hostload"
 )
 
 func headlessService(namespace, name, app string) mesh.Update {
@@ -30,7 +30,7 @@ func TestSidecarHasOnlyItsHeadlessServices(t *testing.T) {
 		state = state.Apply(headlessService(fmt.Sprint("ns", i), fmt.Sprint("db", i), fmt.Sprint("s", i)))
 	}
 	state = state.Apply(headlessService("ns2", "peers", "s2"))
-	const table, all = hostindex.HeadlessKey, "db0 db1 db2"
+	const table, all = hostload.HeadlessKey, "db0 db1 db2"
 	listed := scope("ns3", "own", &rule.Scope{Shown: []rule.Pattern{{Namespace: "ns1", Host: "*"}}})
 	for _, c := range []struct {
 		why    string

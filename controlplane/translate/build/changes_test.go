@@ -12,11 +12,10 @@ import (
 	"pgregory.net/rapid"
 
 	"isthmus.dev/isthmus/controlplane/world"
-	"isthmus.dev/isthmus/internal/byhost"
-	"isthmus.dev/isthmus/internal/hostindex"
 	"isthmus.dev/isthmus/mesh"
 	"isthmus.dev/isthmus/rule"
 	"isthmus.dev/isthmus/xds"
+	"isthmus.dev/isthmus/xds/hostload"
 )
 
 // restingProxy selects again only when a step concerns it, as a stream does.
@@ -63,7 +62,7 @@ func TestRestingProxiesEndWithFreshConfiguration(t *testing.T) {
 			for _, id := range append(clients()[:6], mesh.ProxyID{Kind: mesh.Edge, Namespace: mesh.SystemNamespace, Instance: "edge"}) {
 				r := &restingProxy{id: id}
 				if rapid.IntRange(0, 4).Draw(t, "agent") > 0 {
-					r.demand = demandOf(append(keys.Draw(t, "keys"), hostindex.HeadlessKey, hostindex.ShortNamesKey, byhost.Resource)...)
+					r.demand = demandOf(append(keys.Draw(t, "keys"), hostload.HeadlessKey, hostload.ShortNamesKey, hostload.Resource)...)
 				}
 				r.wake(plan)
 				proxies = append(proxies, r)

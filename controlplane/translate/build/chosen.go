@@ -5,10 +5,9 @@ import (
 	"maps"
 	"slices"
 
-	"isthmus.dev/isthmus/controlplane/internal/topology"
 	"isthmus.dev/isthmus/controlplane/translate"
 	"isthmus.dev/isthmus/controlplane/world"
-	"isthmus.dev/isthmus/internal/pmap"
+	"isthmus.dev/isthmus/internal/immutable"
 	"isthmus.dev/isthmus/mesh"
 	"isthmus.dev/isthmus/rule"
 	"isthmus.dev/isthmus/xds"
@@ -20,8 +19,8 @@ type chosen struct {
 	state   xds.State
 	secrets xds.State
 	// labelled and credentials are what it was made of, hosts what each host came to.
-	labelled    pmap.Map[mesh.Host, built]
-	credentials pmap.Map[mesh.CredentialName, mesh.Credential]
+	labelled    immutable.Map[mesh.Host, built]
+	credentials immutable.Map[mesh.CredentialName, mesh.Credential]
 	hosts       map[mesh.Host]*forSome
 }
 
@@ -42,7 +41,7 @@ func (p Plan) choose(w *mesh.Workload, view string, had Own) chosen {
 	before := had.chosen.labelled
 	rekeyed := !had.chosen.credentials.Same(p.seen.Credentials) && slices.ContainsFunc(slices.Collect(maps.Values(next.hosts)), func(s *forSome) bool { return len(s.shown) > 0 })
 	if had.epoch != p.epoch || had.view != view || !sameWorkload(had.workload, w) || rekeyed {
-		next.state, next.secrets, next.hosts, before = xds.State{}, xds.State{}, nil, pmap.Map[mesh.Host, built]{}
+		next.state, next.secrets, next.hosts, before = xds.State{}, xds.State{}, nil, immutable.Map[mesh.Host, built]{}
 	}
 	if before.Same(p.labelled) {
 		return next
@@ -52,7 +51,7 @@ func (p Plan) choose(w *mesh.Workload, view string, had Own) chosen {
 	if next.hosts == nil {
 		next.hosts = map[mesh.Host]*forSome{}
 	}
-	for host := range pmap.Diff(before, p.labelled) {
+	for host := range immutable.Diff(before, p.labelled) {
 		if was := next.hosts[host]; was != nil {
 			delete(next.hosts, host)
 			for t, names := range was.names {
@@ -122,7 +121,7 @@ func (p Plan) forSome(b *built, w *mesh.Workload, view string) *forSome {
 	if !h.Sees(view) {
 		return nil
 	}
-	labels := topology.Of(p.seen.Identity, p.seen.Injected(w))
+	labels := mesh.TopologyOf(p.seen.Identity, p.seen.Injected(w))
 	rules, find, of := h.ForWorkload(view, labels), forClient(finder(p.hosts, view, labels), w), choice{view: view}
 	of.matches = rules.Chosen()
 	for _, alias := range h.Aliases {

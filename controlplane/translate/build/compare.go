@@ -4,11 +4,11 @@ import (
 	"iter"
 	"maps"
 
-	"isthmus.dev/isthmus/controlplane/internal/istiopeers"
 	"isthmus.dev/isthmus/controlplane/translate"
 	"isthmus.dev/isthmus/controlplane/world"
-	"isthmus.dev/isthmus/internal/pmap"
+	"isthmus.dev/isthmus/internal/immutable"
 	"isthmus.dev/isthmus/mesh"
+	"isthmus.dev/isthmus/rule/admission"
 	"isthmus.dev/isthmus/xds"
 )
 
@@ -24,7 +24,7 @@ type Comparison struct {
 func Compare(before, after Plan) Comparison {
 	var reshaped []mesh.Host
 	chosenDiffers := false
-	for host := range pmap.Diff(before.hosts, after.hosts) {
+	for host := range immutable.Diff(before.hosts, after.hosts) {
 		a, b := before.hosts.At(host), after.hosts.At(host)
 		sameShape := a != nil && b != nil && a.shapes == b.shapes
 		if !sameShape {
@@ -46,7 +46,7 @@ func Compare(before, after Plan) Comparison {
 
 // relabels reports whether a workload of one snapshot has other labels in the next.
 func relabels(before, after *world.Snapshot) bool {
-	for name := range pmap.Diff(before.Workloads, after.Workloads) {
+	for name := range immutable.Diff(before.Workloads, after.Workloads) {
 		if a, b := before.Workloads.At(name), after.Workloads.At(name); a != nil && b != nil && !maps.Equal(a.Labels, b.Labels) {
 			return true
 		}
@@ -88,7 +88,7 @@ func (c Comparison) Candidates() []*mesh.Workload {
 			}
 		}
 	}
-	for _, names := range []iter.Seq[mesh.WorkloadName]{a.Gateways.Keys(), pmap.Diff(a.Workloads, b.Workloads), pmap.Diff(a.Serving, b.Serving)} {
+	for _, names := range []iter.Seq[mesh.WorkloadName]{a.Gateways.Keys(), immutable.Diff(a.Workloads, b.Workloads), immutable.Diff(a.Serving, b.Serving)} {
 		for name := range names {
 			found[name] = true
 		}
@@ -156,7 +156,7 @@ func (c Comparison) Gateway(name mesh.WorkloadName) (before, after xds.State) {
 		p.originate(next, true)
 		p.listen(next, &ingress{}, edits)
 		for cluster := range p.seen.Identity.IstioGateways {
-			if bridge, ok := p.layers.common.Get(xds.ListenerType, translate.EgressName(mesh.ClusterName(cluster+istiopeers.BridgeSuffix))); ok {
+			if bridge, ok := p.layers.common.Get(xds.ListenerType, translate.EgressName(mesh.ClusterName(cluster+admission.BridgeSuffix))); ok {
 				edits.put(xds.ListenerType, bridge)
 			}
 		}

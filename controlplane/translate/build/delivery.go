@@ -4,21 +4,20 @@ import (
 	"cmp"
 	"slices"
 
-	"isthmus.dev/isthmus/controlplane/internal/delivery"
 	"isthmus.dev/isthmus/controlplane/translate"
 	"isthmus.dev/isthmus/controlplane/world"
-	"isthmus.dev/isthmus/internal/pmap"
+	"isthmus.dev/isthmus/internal/immutable"
 	"isthmus.dev/isthmus/mesh"
 	"isthmus.dev/isthmus/rule"
 )
 
 // delivery returns a sidecar's settings for its application. The DestinationRules are those that the workload would use to call
 // its own Services.
-func (p Plan) delivery(w *mesh.Workload, serving *mesh.Serving, view string) delivery.Settings {
+func (p Plan) delivery(w *mesh.Workload, serving *mesh.Serving, view string) translate.Delivery {
 	if w == nil || serving == nil {
-		return delivery.Settings{}
+		return translate.Delivery{}
 	}
-	out := delivery.Settings{Idle: translate.ApplicationIdle{}, ClientProtocol: map[uint32]bool{}}
+	out := translate.Delivery{Idle: translate.ApplicationIdle{}, ClientProtocol: map[uint32]bool{}}
 	for _, service := range serving.Services {
 		out.OriginalPath = out.OriginalPath || p.rewritten.At(service.Name) != nil
 		for _, name := range []mesh.Host{service.Name.LocalHost(), service.Name.ClusterSetHost()} {
@@ -74,7 +73,7 @@ func (st *step) countRewrites() {
 	changes := map[mesh.ServiceName]int{}
 	count := func(object *any, by int) {
 		for _, r := range httpRoutesOf(object) {
-			if !delivery.RewritesPath(&r) {
+			if !translate.RewritesPath(&r) {
 				continue
 			}
 			for _, to := range r.Targets {
@@ -83,7 +82,7 @@ func (st *step) countRewrites() {
 			}
 		}
 	}
-	for name := range pmap.Diff(st.old.Objects, st.new.Objects) {
+	for name := range immutable.Diff(st.old.Objects, st.new.Objects) {
 		count(st.old.Objects.At(name), -1)
 		count(st.new.Objects.At(name), 1)
 	}

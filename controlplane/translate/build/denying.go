@@ -6,18 +6,18 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
-	"isthmus.dev/isthmus/api/workload"
-	"isthmus.dev/isthmus/internal/denial"
-	"isthmus.dev/isthmus/internal/envoyfilter"
+	"isthmus.dev/isthmus/api/workloadpb"
 	"isthmus.dev/isthmus/mesh"
+	"isthmus.dev/isthmus/mesh/denial"
 	"isthmus.dev/isthmus/rule"
+	"isthmus.dev/isthmus/rule/envoyfilter"
 	"isthmus.dev/isthmus/xds"
 )
 
-// denialNames returns the encoded fields of a [workload.Telemetry] with which an agent names the policies and services in
+// denialNames returns the encoded fields of a [workloadpb.Telemetry] with which an agent names the policies and services in
 // denials. They are not in the listeners, where a new name would close connections. serving may be nil.
 func denialNames(g rule.Guard, w *mesh.Workload, serving *mesh.Serving) string {
-	t := &workload.Telemetry{Denying: map[string]string{}, Ports: map[uint32]*workload.TelemetryPort{}}
+	t := &workloadpb.Telemetry{Denying: map[string]string{}, Ports: map[uint32]*workloadpb.TelemetryPort{}}
 	for _, a := range g.Said {
 		for _, reason := range reasonsOf(a) {
 			names := strings.TrimPrefix(t.Denying[string(reason)]+","+policyName(a.Origin), ",")
@@ -30,7 +30,7 @@ func denialNames(g rule.Guard, w *mesh.Workload, serving *mesh.Serving) string {
 		for _, s := range slices.Backward(serving.Services) { // the first Service of a port takes precedence
 			for _, p := range s.Ports {
 				number := s.TargetPortAt(w, p)
-				port := &workload.TelemetryPort{Service: string(s.Name.LocalHost()), Protocol: string(mesh.TCP)}
+				port := &workloadpb.TelemetryPort{Service: string(s.Name.LocalHost()), Protocol: string(mesh.TCP)}
 				if p.Protocol.IsHTTP() && !p.Detect {
 					port.Protocol = string(p.Protocol)
 				}
@@ -88,6 +88,6 @@ func withDenialNames(state xds.State, names string) xds.State {
 	const name = "telemetry"
 	base, _ := state.Get(xds.TelemetryType, name)
 	// Concatenated encodings decode as one message with the fields of both.
-	merged := xds.Encoded(name, proto.MessageName(&workload.Telemetry{}), slices.Concat(base.Body.GetValue(), []byte(names)))
+	merged := xds.Encoded(name, proto.MessageName(&workloadpb.Telemetry{}), slices.Concat(base.Body.GetValue(), []byte(names)))
 	return state.Apply(xds.TelemetryType, []resource{merged}, nil)
 }

@@ -5,7 +5,7 @@ import (
 	"slices"
 
 	"isthmus.dev/isthmus/controlplane/translate"
-	"isthmus.dev/isthmus/internal/pmap"
+	"isthmus.dev/isthmus/internal/immutable"
 	"isthmus.dev/isthmus/mesh"
 	"isthmus.dev/isthmus/rule"
 	"isthmus.dev/isthmus/xds"
@@ -14,8 +14,8 @@ import (
 // edge is the configuration that all edge proxies share, with what each import and export contributes to it.
 type edge struct {
 	state   xds.State
-	imports pmap.Map[mesh.ServiceName, translate.Resources]
-	exports pmap.Map[mesh.ServiceName, translate.EdgeExport]
+	imports immutable.Map[mesh.ServiceName, translate.Resources]
+	exports immutable.Map[mesh.ServiceName, translate.EdgeExport]
 }
 
 // swap replaces some resources by others.
@@ -46,7 +46,7 @@ func (st *step) edgeImports(c *change) {
 			changed[name] = true
 		}
 	}
-	for name := range pmap.Diff(st.old.EdgePorts, st.new.EdgePorts) {
+	for name := range immutable.Diff(st.old.EdgePorts, st.new.EdgePorts) {
 		changed[name] = true
 	}
 	imports := st.edge.imports.Edit()

@@ -8,7 +8,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 	"pgregory.net/rapid"
 
-	"isthmus.dev/isthmus/api/workload"
+	"isthmus.dev/isthmus/api/workloadpb"
 	"isthmus.dev/isthmus/controlplane/world"
 	"isthmus.dev/isthmus/mesh"
 	"isthmus.dev/isthmus/xds"
@@ -111,7 +111,7 @@ func TestEdgeListensOnlyForExportsThatAcceptIt(t *testing.T) {
 func TestUnreadyHeadlessPodLeavesDNSAndKeepsItsListener(t *testing.T) {
 	for ready, want := range map[bool][]string{true: {"240.241.0.2"}, false: nil} {
 		state, _ := From(world.Folded{}.Apply(base()...).Apply(remoteDatabase(true, ready, mesh.AllClients), dbVIPs).Snapshot(), options).For(clients()[1], Own{})
-		var table workload.NameTable
+		var table workloadpb.NameTable
 		r, _ := state.Get(xds.NameTableType, string(database.ClusterSetHost()))
 		if err := r.Body.UnmarshalTo(&table); err != nil || len(table.Records) != 1 || !cmp.Equal(table.Records[0].Addresses, want) {
 			t.Errorf("ready %t: the name table is %v (%v), want the addresses %q", ready, &table, err, want)

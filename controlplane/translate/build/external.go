@@ -7,12 +7,12 @@ import (
 
 	"golang.org/x/net/publicsuffix"
 
-	"isthmus.dev/isthmus/api/workload"
+	"isthmus.dev/isthmus/api/workloadpb"
 	"isthmus.dev/isthmus/controlplane/translate"
 	"isthmus.dev/isthmus/controlplane/world"
-	"isthmus.dev/isthmus/internal/hostindex"
-	"isthmus.dev/isthmus/internal/pmap"
+	"isthmus.dev/isthmus/internal/immutable"
 	"isthmus.dev/isthmus/mesh"
+	"isthmus.dev/isthmus/xds/hostload"
 )
 
 const kubernetesAPI mesh.Host = "kubernetes.default.svc.cluster.local"
@@ -35,9 +35,9 @@ func outsideMesh(h *translate.Host) bool {
 type externalIndex struct {
 	// entryVIPs counts the virtual IPs of ServiceEntries, including those that deleted entries retain.
 	entryVIPs int
-	// reserved are the hosts whose virtual IP is in hostindex.Aliases. Only earlier releases assign those.
-	reserved pmap.Map[mesh.Host, netip.Addr]
-	// ambiguous are the hosts of hostindex.ShortNames, and shortNames encodes them when an agent asks.
+	// reserved are the hosts whose virtual IP is in hostload.AliasRange. Only earlier releases assign those.
+	reserved immutable.Map[mesh.Host, netip.Addr]
+	// ambiguous are the hosts of hostload.ShortNames, and shortNames encodes them when an agent asks.
 	ambiguous  hostSet
 	shortNames func() resource
 }
@@ -45,9 +45,9 @@ type externalIndex struct {
 // trackVIPs reports whether reserved has changed.
 func (x *externalIndex) trackVIPs(old, new *world.Snapshot) (changed bool) {
 	reserved := x.reserved.Edit()
-	for host := range pmap.Diff(old.VIPs, new.VIPs) {
+	for host := range immutable.Diff(old.VIPs, new.VIPs) {
 		was, is := old.VIPs.At(host), new.VIPs.At(host)
-		if is != nil && hostindex.Aliases.Contains(*is) {
+		if is != nil && hostload.AliasRange.Contains(*is) {
 			reserved.Put(host, is)
 			changed = true
 		} else if x.reserved.At(host) != nil {
@@ -76,7 +76,7 @@ func (x *externalIndex) reservedAddresses() (out []string) {
 	return out
 }
 
-func (x *externalIndex) trackShortNames(hosts pmap.Map[mesh.Host, built], changed map[mesh.Host]bool) {
+func (x *externalIndex) trackShortNames(hosts immutable.Map[mesh.Host, built], changed map[mesh.Host]bool) {
 	edit, outdated := x.ambiguous.Edit(), x.shortNames == nil
 	for name := range changed {
 		b := hosts.At(name)
@@ -97,11 +97,11 @@ func (x *externalIndex) trackShortNames(hosts pmap.Map[mesh.Host, built], change
 	all := edit.Map()
 	x.ambiguous = all
 	x.shortNames = sync.OnceValue(func() resource {
-		set := hostindex.ShortNames{}
+		set := hostload.ShortNames{}
 		for _, name := range slices.Sorted(all.Keys()) {
 			set = set.With(string(name))
 		}
-		return onDemandResource(hostindex.ShortNamesKey, &workload.OnDemand{ShortNames: set})
+		return onDemandResource(hostload.ShortNamesKey, &workloadpb.OnDemand{ShortNames: set})
 	})
 }
 
@@ -112,13 +112,13 @@ func isTopLevelDomain(label string) bool {
 
 // shortNamesChanged reports whether the sidecar subscribes to the short names, and they differ from those that it has.
 func (s *Selection) shortNamesChanged(had Selection) bool {
-	return s.from.demand.Keys[hostindex.ShortNamesKey] && !s.index.external.ambiguous.Same(had.index.external.ambiguous)
+	return s.from.demand.Keys[hostload.ShortNamesKey] && !s.index.external.ambiguous.Same(had.index.external.ambiguous)
 }
 
 // answerExternal adds the answers that an agent needs before it uses an external destination.
 func (s *Selection) answerExternal(answers map[string]resource) {
-	if s.from.demand.Keys[hostindex.ShortNamesKey] {
-		answers[hostindex.ShortNamesKey] = s.index.external.shortNames()
+	if s.from.demand.Keys[hostload.ShortNamesKey] {
+		answers[hostload.ShortNamesKey] = s.index.external.shortNames()
 	}
 	// The agent must also know that the sidecar does not see such a Service, and will get no listener for it.
 	for name := range s.index.eager.Keys() {

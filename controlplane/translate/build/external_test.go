@@ -6,9 +6,9 @@ import (
 	"testing"
 
 	"isthmus.dev/isthmus/controlplane/world"
-	"isthmus.dev/isthmus/internal/hostindex"
 	"isthmus.dev/isthmus/mesh"
 	"isthmus.dev/isthmus/xds"
+	"isthmus.dev/isthmus/xds/hostload"
 )
 
 var shopSidecar = mesh.ProxyID{Kind: mesh.Sidecar, Namespace: "shop", Instance: "w1"}
@@ -37,11 +37,11 @@ func TestExternalServicesAreKnownBeforeTheirFirstUse(t *testing.T) {
 
 func TestAgentLearnsShortNamesAndReservedAddresses(t *testing.T) {
 	const host, vip = "web.shop.svc.cluster.local", "240.255.200.1"
-	state, demand := world.Folded{}.Apply(base()...), demandOf(hostindex.ShortNamesKey)
+	state, demand := world.Folded{}.Apply(base()...), demandOf(hostload.ShortNamesKey)
 	plan := From(state.Snapshot(), options)
 	got, had := plan.Select(shopSidecar, demand, Selection{})
 	excluded := func() bool {
-		return hostindex.ShortNames(answerOf(t, got, hostindex.ShortNamesKey).ShortNames).Excludes(host)
+		return hostload.ShortNames(answerOf(t, got, hostload.ShortNamesKey).ShortNames).Excludes(host)
 	}
 	if !excluded() {
 		t.Error("web.shop counts as a Service before one exists")

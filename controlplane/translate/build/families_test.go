@@ -12,12 +12,12 @@ import (
 
 	"isthmus.dev/isthmus/controlplane/translate"
 	"isthmus.dev/isthmus/controlplane/world"
-	"isthmus.dev/isthmus/internal/feature"
-	"isthmus.dev/isthmus/internal/hostindex"
-	"isthmus.dev/isthmus/internal/ipstack"
 	"isthmus.dev/isthmus/mesh"
+	"isthmus.dev/isthmus/mesh/ipstack"
 	"isthmus.dev/isthmus/rule"
 	"isthmus.dev/isthmus/xds"
+	"isthmus.dev/isthmus/xds/feature"
+	"isthmus.dev/isthmus/xds/hostload"
 )
 
 // dualStackPlan has the pod shop/web behind a dual-stack Service at port 80, an IPv6 one at port 81, and a headless one.
@@ -43,7 +43,7 @@ func dualStackPlan() Plan {
 
 func TestEverySecondAddressGetsMTLS(t *testing.T) {
 	id := mesh.ProxyID{Kind: mesh.Sidecar, Namespace: "shop", Instance: "web"}
-	demand := demandOf(hostindex.HeadlessKey, "fd00:96::7", "fd00:96::8")
+	demand := demandOf(hostload.HeadlessKey, "fd00:96::7", "fd00:96::8")
 	for features, endpoints := range map[feature.Set]string{0: "[10.0.0.1:82]", feature.IPv6: "[10.0.0.1:82 [fd00::1]:82]"} {
 		state, _ := dualStackPlan().Select(id, demand, NewSelection(features))
 		if got := answerOf(t, state, "fd00:96::7").Listeners; !slices.Equal(got, []string{"10.96.0.7_80", "fd00:96::7_80"}) {
@@ -53,8 +53,8 @@ func TestEverySecondAddressGetsMTLS(t *testing.T) {
 		if want := []string{"10.96.0.7/32", "fd00:96::/124", "240.240.0.0/12"}; !slices.Equal(ranges, want) {
 			t.Errorf("the index has %v, want %v", ranges, want)
 		}
-		var table hostindex.Headless
-		if err := json.Unmarshal(answerOf(t, state, hostindex.HeadlessKey).Headless, &table); err != nil {
+		var table hostload.Headless
+		if err := json.Unmarshal(answerOf(t, state, hostload.HeadlessKey).Headless, &table); err != nil {
 			t.Fatal(err)
 		}
 		if got := fmt.Sprint(slices.Collect(table.Endpoints("pods.shop.svc.cluster.local"))); got != endpoints {
@@ -70,7 +70,7 @@ func TestEverySecondAddressGetsMTLS(t *testing.T) {
 func TestOnlySidecarsThatAnnounceIPv6ListenOnIt(t *testing.T) {
 	id := mesh.ProxyID{Kind: mesh.Sidecar, Namespace: "shop", Instance: "web"}
 	for features, want := range map[feature.Set]string{0: "10.0.0.1 10.0.0.1", feature.IPv6: "10.0.0.1 fd00::1"} {
-		state, _ := dualStackPlan().Select(id, demandOf(hostindex.HeadlessKey), NewSelection(features))
+		state, _ := dualStackPlan().Select(id, demandOf(hostload.HeadlessKey), NewSelection(features))
 		for name, address := range map[string]string{translate.OutboundListener: "::1\x18", mesh.InboundListener: "::\x18"} {
 			r, _ := state.Get(xds.ListenerType, name) // 0x18 is the tag of the port
 			if got := bytes.Contains(r.Body.GetValue(), []byte(address)); got != features.Has(feature.IPv6) {

@@ -5,14 +5,14 @@ import (
 	"reflect"
 	"slices"
 
-	"isthmus.dev/isthmus/controlplane/internal/podslot"
+	"isthmus.dev/isthmus/controlplane/allocate"
 	"isthmus.dev/isthmus/controlplane/translate"
 	"isthmus.dev/isthmus/controlplane/world"
-	"isthmus.dev/isthmus/internal/pmap"
-	"isthmus.dev/isthmus/internal/tcpkeepalive"
+	"isthmus.dev/isthmus/internal/immutable"
 	"isthmus.dev/isthmus/mesh"
 	"isthmus.dev/isthmus/rule"
 	"isthmus.dev/isthmus/xds"
+	"isthmus.dev/isthmus/xds/tuning"
 )
 
 // slots renews what the east-west gateways have: of the services that changed, the slots whose pods did. It returns
@@ -25,13 +25,13 @@ func (st *step) slots() map[mesh.ServiceName]bool {
 			names[name] = true
 		}
 	}
-	for name := range pmap.Diff(st.old.Services, st.new.Services) {
+	for name := range immutable.Diff(st.old.Services, st.new.Services) {
 		names[name] = true
 	}
-	for name := range pmap.Diff(st.old.Backends, st.new.Backends) {
+	for name := range immutable.Diff(st.old.Backends, st.new.Backends) {
 		names[name] = true
 	}
-	for name := range pmap.Diff(st.old.Placements, st.new.Placements) {
+	for name := range immutable.Diff(st.old.Placements, st.new.Placements) {
 		names[name] = true
 	}
 	if !slices.Equal(st.old.Edges, st.new.Edges) {
@@ -39,7 +39,7 @@ func (st *step) slots() map[mesh.ServiceName]bool {
 			names[name] = true
 		}
 	}
-	for host := range pmap.Diff(st.old.Rules, st.new.Rules) {
+	for host := range immutable.Diff(st.old.Rules, st.new.Rules) {
 		if name, _ := mesh.ServiceOf(host); !maps.Equal(keepalives(st.old, name), keepalives(st.new, name)) {
 			names[name] = true
 		}
@@ -135,7 +135,7 @@ func keepalives(s *world.Snapshot, name mesh.ServiceName) map[uint32]string {
 	effective, out := host.For(name.Namespace), map[uint32]string{}
 	for _, p := range service.Ports {
 		if pool := effective.Settings(p.Number, "", self.Cluster).Pool; pool != nil && pool.OwnKeepalive {
-			out[p.Number] = string(tcpkeepalive.Shortened(pool.TCP))
+			out[p.Number] = string(tuning.ShortenedKeepalive(pool.TCP))
 		}
 	}
 	return out
@@ -174,7 +174,7 @@ func targetsIn(s *world.Snapshot, name mesh.ServiceName) map[string]translate.Ed
 		}
 		add(pods, func(port uint32) string { return mesh.SlotSNI(slot.Slot.Index, port, "", host) })
 	}
-	for pod, index := range podslot.Indexes(backends.Slots, len(service.Ports)) {
+	for pod, index := range allocate.PodIndexes(backends.Slots, len(service.Ports)) {
 		add([]*mesh.Workload{by[pod]}, func(port uint32) string { return mesh.SlotSNI(index, port, "", host) })
 	}
 	if placed := s.Placements.At(name); placed != nil {
@@ -204,7 +204,7 @@ func addStandIns(targets map[string]translate.EdgeTarget, slot mesh.SlotPods, p 
 	serves := func(w *mesh.Workload) bool { return w.Serves(w.TargetPort(p)) && w.Address.IsValid() }
 	fitting := func(pods []*mesh.Workload) (out []*mesh.Workload) {
 		for _, w := range pods {
-			if podslot.Fits(slot.Claim, w) && serves(w) {
+			if allocate.FitsSlot(slot.Claim, w) && serves(w) {
 				out = append(out, w)
 			}
 		}
@@ -224,7 +224,7 @@ func addStandIns(targets map[string]translate.EdgeTarget, slot mesh.SlotPods, p 
 	}
 	fill(slot.Slot.Index, standIns...)
 	for _, index := range slot.Claim.PodIndexes {
-		fill(index, standIns[int(index/podslot.Stride)%len(standIns)]) // only one, so that equal hashes still meet
+		fill(index, standIns[int(index/allocate.SlotStride)%len(standIns)]) // only one, so that equal hashes still meet
 	}
 }
 

@@ -6,7 +6,7 @@ import (
 	"sync"
 
 	"isthmus.dev/isthmus/controlplane/translate"
-	"isthmus.dev/isthmus/internal/pmap"
+	"isthmus.dev/isthmus/internal/immutable"
 	"isthmus.dev/isthmus/mesh"
 	"isthmus.dev/isthmus/rule"
 	"isthmus.dev/isthmus/xds"
@@ -201,7 +201,7 @@ func nameTable(h *translate.Host, rules rule.Effective) []resource {
 }
 
 // finder finds the targets of routes as clients of a namespace see them, or one of those by its labels.
-func finder(hosts pmap.Map[mesh.Host, built], ns string, labels map[string]string) translate.Lookup {
+func finder(hosts immutable.Map[mesh.Host, built], ns string, labels map[string]string) translate.Lookup {
 	return func(host mesh.Host) (*translate.Host, rule.Effective) {
 		if b := hosts.At(host); b != nil {
 			if h := b.host.AsBackend(ns); h != nil {

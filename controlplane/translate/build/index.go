@@ -8,11 +8,11 @@ import (
 	"strings"
 	"sync"
 
-	"isthmus.dev/isthmus/api/workload"
-	"isthmus.dev/isthmus/controlplane/internal/owners"
+	"isthmus.dev/isthmus/api/workloadpb"
 	"isthmus.dev/isthmus/controlplane/translate"
 	"isthmus.dev/isthmus/controlplane/world"
-	"isthmus.dev/isthmus/internal/pmap"
+	"isthmus.dev/isthmus/controlplane/world/owners"
+	"isthmus.dev/isthmus/internal/immutable"
 	"isthmus.dev/isthmus/mesh"
 	"isthmus.dev/isthmus/xds"
 )
@@ -24,7 +24,7 @@ type index struct {
 	// ranges contain those addresses.
 	ranges []netip.Prefix
 	// domains counts the hosts in each domain for which the agent's DNS must ask.
-	domains pmap.Map[string, int]
+	domains immutable.Map[string, int]
 	// state has ranges and domains as a resource.
 	state xds.State
 	// eager are the hosts that every sidecar loads: those outside the mesh, and those of ServiceEntries that list addresses or
@@ -34,7 +34,7 @@ type index struct {
 	byHost   byHostIndex
 	// entryNames are the DNS names of all ServiceEntries. Every sidecar has them, because any name can be one.
 	entryNames layers
-	entries    pmap.Map[mesh.Host, placed]
+	entries    immutable.Map[mesh.Host, placed]
 	// base is the part of the common layer that belongs to no host and no member.
 	base xds.State
 	// catchAlls has the *catchAlls of each catchAll.
@@ -75,7 +75,7 @@ func (st *step) reindex(before Plan) {
 func (x *index) trackOwners(s *world.Snapshot) (recompute bool) {
 	before := x.owners
 	x.owners = s.Owners
-	for address := range pmap.Diff(before.VIPs, x.owners.VIPs) {
+	for address := range immutable.Diff(before.VIPs, x.owners.VIPs) {
 		released := x.owners.Host(address) == "" && !mesh.Virtual.Contains(address)
 		if released || !slices.ContainsFunc(x.ranges, func(r netip.Prefix) bool { return r.Contains(address) }) {
 			return true
@@ -106,7 +106,7 @@ func coverRanges(addresses iter.Seq[netip.Addr]) []netip.Prefix {
 }
 
 // trackHosts reports whether a domain has appeared or disappeared.
-func (x *index) trackHosts(before, after pmap.Map[mesh.Host, built], changed map[mesh.Host]bool) (domainsChanged bool) {
+func (x *index) trackHosts(before, after immutable.Map[mesh.Host, built], changed map[mesh.Host]bool) (domainsChanged bool) {
 	eager, moved := x.eager.Edit(), map[string]int{}
 	for name := range changed {
 		was, is := before.At(name), after.At(name)
@@ -131,14 +131,14 @@ func (x *index) trackHosts(before, after pmap.Map[mesh.Host, built], changed map
 func (b *built) namedOnDemand() bool { return b != nil && b.host.Outside == nil && b.host.Named() }
 
 func indexState(ranges []netip.Prefix, domains, reserved []string) xds.State {
-	x := &workload.OnDemandIndex{Domains: domains, Reserved: reserved}
+	x := &workloadpb.OnDemandIndex{Domains: domains, Reserved: reserved}
 	for _, r := range ranges {
 		x.Ranges = append(x.Ranges, r.String())
 	}
-	return xds.State{}.Apply(xds.OnDemandType, []resource{onDemandResource(xds.OnDemandIndex, &workload.OnDemand{Index: x})}, nil)
+	return xds.State{}.Apply(xds.OnDemandType, []resource{onDemandResource(xds.OnDemandIndex, &workloadpb.OnDemand{Index: x})}, nil)
 }
 
-func onDemandResource(name string, m *workload.OnDemand) resource {
+func onDemandResource(name string, m *workloadpb.OnDemand) resource {
 	r, err := xds.New(name, m)
 	if err != nil {
 		panic(err) // its strings are names from a snapshot, which are valid UTF-8

@@ -4,21 +4,21 @@ import (
 	"reflect"
 	"slices"
 
-	"isthmus.dev/isthmus/controlplane/internal/backendtls"
 	"isthmus.dev/isthmus/controlplane/translate"
-	"isthmus.dev/isthmus/internal/pmap"
+	"isthmus.dev/isthmus/controlplane/world"
+	"isthmus.dev/isthmus/internal/immutable"
 	"isthmus.dev/isthmus/mesh"
 	"isthmus.dev/isthmus/rule"
 )
 
 // originated is what BackendTLSPolicies mean for one gateway.
 type originated struct {
-	settings backendtls.Settings
+	settings world.BackendTLS
 	// reading is set while a ConfigMap has not been read. A restarted control plane must not close its backends meanwhile.
 	reading bool
 	// policies and services are the inputs that do not rewire the gateway.
-	policies pmap.Map[mesh.ObjectName, rule.BackendTLS]
-	services pmap.Map[mesh.ServiceName, mesh.Service]
+	policies immutable.Map[mesh.ObjectName, rule.BackendTLS]
+	services immutable.Map[mesh.ServiceName, mesh.Service]
 }
 
 // originate renews the gateway's BackendTLSPolicies, and returns the backends whose settings have changed.
@@ -27,9 +27,9 @@ func (p Plan) originate(next *ingress, rewired bool) (changed []mesh.Host) {
 	if !rewired && is.policies.Same(was.policies) && is.services.Same(was.services) {
 		return nil
 	}
-	is.settings, is.reading = backendtls.For(p.seen, next.workload)
+	is.settings, is.reading = world.BackendTLSFor(p.seen, next.workload)
 	next.originated = is
-	for _, settings := range []backendtls.Settings{was.settings, is.settings} {
+	for _, settings := range []world.BackendTLS{was.settings, is.settings} {
 		for host := range settings {
 			if !reflect.DeepEqual(was.settings[host], is.settings[host]) {
 				changed = append(changed, host)

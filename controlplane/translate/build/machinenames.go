@@ -6,7 +6,7 @@ import (
 
 	"isthmus.dev/isthmus/controlplane/translate"
 	"isthmus.dev/isthmus/controlplane/world"
-	"isthmus.dev/isthmus/internal/pmap"
+	"isthmus.dev/isthmus/internal/immutable"
 	"isthmus.dev/isthmus/mesh"
 	"isthmus.dev/isthmus/xds"
 )
@@ -39,10 +39,10 @@ func (st *step) renewServiceRecords() {
 		old, st.serviceRecords = &world.Snapshot{}, serviceRecords{}
 	}
 	due := map[mesh.ServiceName]bool{}
-	for name := range pmap.Diff(old.Services, st.new.Services) {
+	for name := range immutable.Diff(old.Services, st.new.Services) {
 		due[name] = true
 	}
-	for _, changed := range []iter.Seq[mesh.ServiceName]{pmap.Diff(old.Backends, st.new.Backends), pmap.Diff(old.Endpoints, st.new.Endpoints)} {
+	for _, changed := range []iter.Seq[mesh.ServiceName]{immutable.Diff(old.Backends, st.new.Backends), immutable.Diff(old.Endpoints, st.new.Endpoints)} {
 		for name := range changed {
 			if service := st.new.Services.At(name); service != nil && service.Headless {
 				due[name] = true

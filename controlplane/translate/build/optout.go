@@ -3,7 +3,7 @@ package build
 import (
 	"isthmus.dev/isthmus/config"
 	"isthmus.dev/isthmus/controlplane/world"
-	"isthmus.dev/isthmus/internal/pmap"
+	"isthmus.dev/isthmus/internal/immutable"
 	"isthmus.dev/isthmus/mesh"
 )
 
@@ -22,7 +22,7 @@ func namespaceNotGlobal(s *world.Snapshot, name string) bool {
 
 // markNamespaces reports the Services of the Namespaces that have changed.
 func (st *step) markNamespaces(changed func(mesh.Host)) {
-	for object := range pmap.Diff(st.old.Objects, st.new.Objects) {
+	for object := range immutable.Diff(st.old.Objects, st.new.Objects) {
 		if object.Kind != config.KindNamespace {
 			continue
 		}

@@ -5,11 +5,11 @@ import (
 	"runtime"
 	"slices"
 
-	"isthmus.dev/isthmus/internal/feature"
+	"isthmus.dev/isthmus/internal/immutable"
 	"isthmus.dev/isthmus/internal/parallel"
-	"isthmus.dev/isthmus/internal/pmap"
 	"isthmus.dev/isthmus/mesh"
 	"isthmus.dev/isthmus/xds"
+	"isthmus.dev/isthmus/xds/feature"
 )
 
 // WithAllHosts returns a plan that does or does not keep every host translated, as sidecars need that do not load on demand.
@@ -34,7 +34,7 @@ func (p Plan) WithAllHosts(all bool) Plan {
 	for _, names := range p.placed.All() {
 		changes.drop(names)
 	}
-	p.layers, p.placed = changes.apply(p.layers, zones), pmap.Map[mesh.Host, placed]{}
+	p.layers, p.placed = changes.apply(p.layers, zones), immutable.Map[mesh.Host, placed]{}
 	return p
 }
 

@@ -6,11 +6,9 @@ import (
 	"strings"
 	"sync"
 
-	"isthmus.dev/isthmus/controlplane/internal/owners"
-	"isthmus.dev/isthmus/controlplane/internal/tlsgap"
-	"isthmus.dev/isthmus/controlplane/internal/topology"
 	"isthmus.dev/isthmus/controlplane/translate"
-	"isthmus.dev/isthmus/internal/pmap"
+	"isthmus.dev/isthmus/controlplane/world/owners"
+	"isthmus.dev/isthmus/internal/immutable"
 	"isthmus.dev/isthmus/mesh"
 	"isthmus.dev/isthmus/rule"
 )
@@ -27,7 +25,7 @@ type ranged struct {
 
 // trackRanges updates the set of hosts with ranges.
 func (st *step) trackRanges(rebuilt map[mesh.Host]bool) {
-	var hosts pmap.Map[mesh.Host, struct{}]
+	var hosts immutable.Map[mesh.Host, struct{}]
 	if st.ranged != nil {
 		hosts = st.ranged.hosts
 	}
@@ -81,7 +79,7 @@ func (p Plan) rangesFor(view string, w *mesh.Workload) *translate.Ranges {
 	}
 	var labels map[string]string
 	if w != nil && len(p.ranged.selecting) > 0 {
-		labels = topology.Of(p.seen.Identity, p.seen.Injected(w))
+		labels = mesh.TopologyOf(p.seen.Identity, p.seen.Injected(w))
 	}
 	key := view
 	for _, h := range p.ranged.selecting {
@@ -91,7 +89,7 @@ func (p Plan) rangesFor(view string, w *mesh.Workload) *translate.Ranges {
 	made, known := p.ranged.byView.Load(key)
 	if !known {
 		var hosts []*translate.Host
-		closed := map[mesh.Host][]tlsgap.Gap{}
+		closed := map[mesh.Host][]translate.TLSGap{}
 		for _, name := range slices.Sorted(p.ranged.hosts.Keys()) {
 			h := p.hosts.At(name).host
 			hosts, closed[name] = append(hosts, h), p.closedGaps(h.In(view), view, labels)
@@ -103,13 +101,13 @@ func (p Plan) rangesFor(view string, w *mesh.Workload) *translate.Ranges {
 
 // closedGaps returns the addresses to which a client must not connect without TLS. Another namespace's host closes only its
 // own pods and single addresses that have no other owner. Otherwise any tenant could cut off everyone's egress.
-func (p Plan) closedGaps(h *translate.Host, view string, labels map[string]string) []tlsgap.Gap {
+func (p Plan) closedGaps(h *translate.Host, view string, labels map[string]string) []translate.TLSGap {
 	if h.Self.Lax || !h.Sees(view) {
 		return nil
 	}
 	namespace, _, _ := strings.Cut(view, "/")
 	home := h.Service.Namespace
-	return slices.DeleteFunc(h.TLSGaps(h.ForWorkload(view, labels)), func(g tlsgap.Gap) bool {
+	return slices.DeleteFunc(h.TLSGaps(h.ForWorkload(view, labels)), func(g translate.TLSGap) bool {
 		switch {
 		case home == namespace || p.seen.IsRoot(home):
 			return false

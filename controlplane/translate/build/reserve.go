@@ -8,10 +8,10 @@ import (
 	"time"
 
 	"isthmus.dev/isthmus/controlplane/translate"
-	"isthmus.dev/isthmus/internal/pmap"
-	"isthmus.dev/isthmus/internal/reserve"
+	"isthmus.dev/isthmus/internal/immutable"
 	"isthmus.dev/isthmus/mesh"
 	"isthmus.dev/isthmus/xds"
+	"isthmus.dev/isthmus/xds/hostload"
 )
 
 const (
@@ -40,7 +40,7 @@ type Reserves struct {
 	shards [reserveShards]*shard
 	// due is when the shards with changes of each urgency are renewed; zero if none waits.
 	due       [newPolicy + 1]time.Time
-	workloads pmap.Map[mesh.WorkloadName, mesh.Workload] // of plan
+	workloads immutable.Map[mesh.WorkloadName, mesh.Workload] // of plan
 }
 
 func shardOf(name mesh.Host) uint32 {
@@ -52,11 +52,11 @@ func shardOf(name mesh.Host) uint32 {
 // may have changed, and for those whose value in sidecars is true.
 func (r *Reserves) Advance(p Plan, now time.Time, sidecars map[mesh.ProxyID]bool, send func(mesh.ProxyID, xds.State)) {
 	p.loadWork = nil // Work is what proxies wait for
-	if p.seen.Services.Len()+p.seen.Imports.Len() > reserve.MaxHosts || p.seen.Mesh != nil && p.seen.Mesh.LoadAllHosts {
-		p.hosts, p.referrers = pmap.Map[mesh.Host, built]{}, pmap.Map[mesh.Host, hostSet]{}
+	if p.seen.Services.Len()+p.seen.Imports.Len() > hostload.MaxReserveHosts || p.seen.Mesh != nil && p.seen.Mesh.LoadAllHosts {
+		p.hosts, p.referrers = immutable.Map[mesh.Host, built]{}, immutable.Map[mesh.Host, hostSet]{}
 	}
 	changed := map[mesh.WorkloadName]bool{}
-	insert(changed, pmap.Diff(r.workloads, p.seen.Workloads))
+	insert(changed, immutable.Diff(r.workloads, p.seen.Workloads))
 	r.workloads = p.seen.Workloads
 	r.follow(p)
 	renewed := r.renew(now, min(time.Duration(p.hosts.Len()+len(sidecars))*delayPerItem, maxEndpointDelay))
@@ -101,7 +101,7 @@ func (r *Reserves) follow(p Plan) {
 			s.lag = max(s.lag, newEndpoints)
 		}
 	}
-	for name := range pmap.Diff(before.hosts, p.hosts) {
+	for name := range immutable.Diff(before.hosts, p.hosts) {
 		s := r.shards[shardOf(name)]
 		lag := urgencyOf(s.plan.hosts.At(name), p.hosts.At(name))
 		s.names[name], s.lag = true, max(s.lag, lag)

@@ -10,11 +10,11 @@ import (
 	"github.com/google/go-cmp/cmp"
 	"pgregory.net/rapid"
 
-	"isthmus.dev/isthmus/api/workload"
+	"isthmus.dev/isthmus/api/workloadpb"
 	"isthmus.dev/isthmus/controlplane/world"
-	"isthmus.dev/isthmus/internal/reserve"
 	"isthmus.dev/isthmus/mesh"
 	"isthmus.dev/isthmus/xds"
+	"isthmus.dev/isthmus/xds/hostload"
 )
 
 // reserving is a cluster whose sidecars keep reserves.
@@ -75,11 +75,11 @@ func (r *reserving) check(t rapid.TB) {
 func reservedContent(t rapid.TB, held xds.State, host mesh.Host) map[string]string {
 	out := map[string]string{}
 	for shard := range held.All(xds.OnDemandType) {
-		var m workload.OnDemand
+		var m workloadpb.OnDemand
 		if err := shard.Body.UnmarshalTo(&m); err != nil {
 			t.Fatal(err)
 		}
-		hosts, err := reserve.Find(m.Reserve, map[string]bool{string(host): true})
+		hosts, err := hostload.FindInReserve(m.Reserve, map[string]bool{string(host): true})
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -173,7 +173,7 @@ func TestPodChurnIsSentToReservesOnce(t *testing.T) {
 func TestLargeClusterHasNoReserve(t *testing.T) {
 	r := newReserving(shopBase(t)...)
 	var services []mesh.Update
-	for i := range reserve.MaxHosts {
+	for i := range hostload.MaxReserveHosts {
 		name := mesh.ServiceName{Namespace: "many", Name: fmt.Sprint("s", i)}
 		object := mesh.ObjectName{Kind: "Service", Namespace: name.Namespace, Name: name.Name}
 		services = append(services, mesh.SetObject{Name: object, Value: &mesh.Service{Name: name}})

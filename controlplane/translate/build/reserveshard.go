@@ -6,14 +6,14 @@ import (
 	"slices"
 	"strings"
 
-	"isthmus.dev/isthmus/api/workload"
+	"isthmus.dev/isthmus/api/workloadpb"
 	"isthmus.dev/isthmus/controlplane/translate"
-	"isthmus.dev/isthmus/internal/reserve"
 	"isthmus.dev/isthmus/mesh"
 	"isthmus.dev/isthmus/xds"
+	"isthmus.dev/isthmus/xds/hostload"
 )
 
-// maxShardBytes keeps one tenant's or exporter's huge rules out of every sidecar. At reserve.MaxHosts, a usual shard has 40 kB.
+// maxShardBytes keeps one tenant's or exporter's huge rules out of every sidecar. At hostload.MaxReserveHosts, a usual shard has 40 kB.
 const maxShardBytes = 256 << 10
 
 // shard makes one resource of each reserve. That has two packs: the hosts that differ for the sidecar, and then all its hosts
@@ -108,7 +108,7 @@ func (s *shard) resourceFor(w *mesh.Workload, view string) *resource {
 		key += string(packs[0])
 	}
 	if s.byContent[key] == nil && common != nil && len(slices.Concat(packs...)) <= maxShardBytes {
-		s.byContent[key] = new(onDemandResource(fmt.Sprint(reserve.Key, "/", s.number), &workload.OnDemand{Reserve: packs}))
+		s.byContent[key] = new(onDemandResource(fmt.Sprint(hostload.ReserveKey, "/", s.number), &workloadpb.OnDemand{Reserve: packs}))
 	}
 	s.byClient[client] = s.byContent[key]
 	return s.byContent[key]
@@ -116,13 +116,13 @@ func (s *shard) resourceFor(w *mesh.Workload, view string) *resource {
 
 // pack selects each host as for a sidecar that has requested no other.
 func (p Plan) pack(hosts []mesh.Host, from sight, forLabels map[mesh.Host]*forSome) []byte {
-	var all []reserve.Host
+	var all []hostload.ReserveHost
 	for _, name := range hosts {
 		s := Selection{hosts: p.hosts, own: Own{chosen: chosen{hosts: forLabels}}}
 		s.from = selectedFrom{demand: &Demand{Keys: map[string]bool{string(name): true}}, view: from.view, zone: from.zone}
 		s.reselect(p, Selection{})
 		s.selectMembers(p, true)
-		h := reserve.Host{Keys: []string{string(name)}}
+		h := hostload.ReserveHost{Keys: []string{string(name)}}
 		for r := range s.state.All(xds.ListenerType) {
 			address, _, _ := strings.Cut(r.Name, "_")
 			h.Keys = append(h.Keys, address)
@@ -132,12 +132,12 @@ func (p Plan) pack(hosts []mesh.Host, from sight, forLabels map[mesh.Host]*forSo
 		state := xds.Union(s.members.state, s.state, s.answers, p.headlessChains(name, from.view))
 		for _, t := range state.Types() {
 			for _, r := range slices.SortedFunc(state.All(t), func(a, b resource) int { return strings.Compare(a.Name, b.Name) }) {
-				h.Resources = append(h.Resources, reserve.Resource{Name: r.Name, Body: r.Body})
+				h.Resources = append(h.Resources, hostload.ReserveResource{Name: r.Name, Body: r.Body})
 			}
 		}
 		all = append(all, h)
 	}
-	return reserve.Pack(all)
+	return hostload.PackReserve(all)
 }
 
 // headlessChains returns [xds.LoadedListener] with only the pods of one headless Service, and nothing for any other host.

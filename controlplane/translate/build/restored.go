@@ -6,10 +6,10 @@ import (
 	"isthmus.dev/isthmus/config"
 	"isthmus.dev/isthmus/controlplane/translate"
 	"isthmus.dev/isthmus/controlplane/world"
-	"isthmus.dev/isthmus/internal/feature"
-	"isthmus.dev/isthmus/internal/pmap"
+	"isthmus.dev/isthmus/internal/immutable"
 	"isthmus.dev/isthmus/mesh"
 	"isthmus.dev/isthmus/xds"
+	"isthmus.dev/isthmus/xds/feature"
 )
 
 // SinceRestore returns what a running proxy may take of its whole configuration before a restore is confirmed. The proxy knows more
@@ -56,7 +56,7 @@ func (p Plan) hasNewPolicy(restored *world.Snapshot, name mesh.WorkloadName) boo
 		return false
 	}
 	kinds := []string{config.KindAuthorizationPolicy, config.KindPeerAuthentication, config.KindRequestAuthentication}
-	for object := range pmap.Diff(restored.Objects, p.seen.Objects) {
+	for object := range immutable.Diff(restored.Objects, p.seen.Objects) {
 		if slices.Contains(kinds, object.Kind) && (object.Namespace == name.Namespace || p.seen.IsRoot(object.Namespace)) {
 			return true
 		}

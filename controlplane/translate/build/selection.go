@@ -5,15 +5,14 @@ import (
 	"net/netip"
 	"slices"
 
-	"isthmus.dev/isthmus/api/workload"
+	"isthmus.dev/isthmus/api/workloadpb"
 	"isthmus.dev/isthmus/controlplane/translate"
-	"isthmus.dev/isthmus/internal/byhost"
-	"isthmus.dev/isthmus/internal/feature"
-	"isthmus.dev/isthmus/internal/hostindex"
-	"isthmus.dev/isthmus/internal/pmap"
+	"isthmus.dev/isthmus/internal/immutable"
 	"isthmus.dev/isthmus/mesh"
 	"isthmus.dev/isthmus/rule"
 	"isthmus.dev/isthmus/xds"
+	"isthmus.dev/isthmus/xds/feature"
+	"isthmus.dev/isthmus/xds/hostload"
 )
 
 // Demand is what the agent of a sidecar has requested. It is immutable, and compared by pointer.
@@ -38,7 +37,7 @@ type Selection struct {
 	takesAll, waits bool
 
 	from   selectedFrom
-	hosts  pmap.Map[mesh.Host, built]
+	hosts  immutable.Map[mesh.Host, built]
 	index  index
 	scoped map[mesh.Host]bool // the hosts that the Sidecar preloads
 
@@ -143,16 +142,16 @@ func (p Plan) Select(id mesh.ProxyID, demand *Demand, had Selection) (xds.State,
 func (s *Selection) preload(namespace string, had Selection) (changed bool) {
 	before := had.hosts
 	if s.from.scope != had.from.scope {
-		s.scoped, before, changed = nil, pmap.Map[mesh.Host, built]{}, true
+		s.scoped, before, changed = nil, immutable.Map[mesh.Host, built]{}, true
 	}
 	if !s.onDemand || !s.from.scope.PreloadsAny() {
 		return changed
 	}
 	if !had.onDemand {
-		s.scoped, before = nil, pmap.Map[mesh.Host, built]{}
+		s.scoped, before = nil, immutable.Map[mesh.Host, built]{}
 	}
 	var next map[mesh.Host]bool
-	for name := range pmap.Diff(before, s.hosts) {
+	for name := range immutable.Diff(before, s.hosts) {
 		wanted := s.preloads(namespace, s.hosts.At(name))
 		if wanted == s.scoped[name] {
 			continue
@@ -190,7 +189,7 @@ func (s *Selection) affected(had Selection) bool {
 			return true
 		}
 	}
-	for address := range pmap.Diff(had.index.owners.VIPs, s.index.owners.VIPs) {
+	for address := range immutable.Diff(had.index.owners.VIPs, s.index.owners.VIPs) {
 		if _, requested := s.from.demand.Keys[address.String()]; requested {
 			return true
 		}
@@ -317,9 +316,9 @@ func (part *selected) resources() map[string][]resource {
 // answerFor describes a host with these resources to the agent.
 func answerFor(h *translate.Host, resources map[string][]resource) *resource {
 	sorted := func(t string) []string { return slices.Compact(slices.Sorted(slices.Values(names(resources[t])))) }
-	answer := &workload.OnDemand{Host: string(h.Name), Listeners: sorted(xds.ListenerType), Routes: sorted(xds.RouteType)}
+	answer := &workloadpb.OnDemand{Host: string(h.Name), Listeners: sorted(xds.ListenerType), Routes: sorted(xds.RouteType)}
 	if tables := resources[xds.NameTableType]; len(tables) > 0 && h.Outside == nil {
-		answer.Names = &workload.NameTable{}
+		answer.Names = &workloadpb.NameTable{}
 		if err := tables[0].Body.UnmarshalTo(answer.Names); err != nil {
 			panic(err) // translate.Names has encoded it
 		}
@@ -329,7 +328,7 @@ func answerFor(h *translate.Host, resources map[string][]resource) *resource {
 }
 
 // noHost answers a key for which the sidecar sees no host.
-var noHost = onDemandResource("", &workload.OnDemand{})
+var noHost = onDemandResource("", &workloadpb.OnDemand{})
 
 // answer describes each requested key and each preloaded host to the agent.
 func (s *Selection) answer() {
@@ -356,8 +355,8 @@ func (s *Selection) answer() {
 			answers[string(name)] = *part.answer
 		}
 	}
-	delete(answers, byhost.Resource) // see selectCatchAll
-	delete(answers, hostindex.HeadlessKey)
+	delete(answers, hostload.Resource) // see selectCatchAll
+	delete(answers, hostload.HeadlessKey)
 	s.answerExternal(answers)
 	slices.Sort(s.loaded)
 	slices.SortFunc(s.except, netip.Addr.Compare)

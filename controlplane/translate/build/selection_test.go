@@ -12,13 +12,13 @@ import (
 	"github.com/google/go-cmp/cmp"
 	"pgregory.net/rapid"
 
-	"isthmus.dev/isthmus/api/workload"
+	"isthmus.dev/isthmus/api/workloadpb"
 	"isthmus.dev/isthmus/controlplane/translate"
 	"isthmus.dev/isthmus/controlplane/world"
-	"isthmus.dev/isthmus/internal/byhost"
-	"isthmus.dev/isthmus/internal/pmap"
+	"isthmus.dev/isthmus/internal/immutable"
 	"isthmus.dev/isthmus/mesh"
 	"isthmus.dev/isthmus/xds"
+	"isthmus.dev/isthmus/xds/hostload"
 )
 
 func demandOf(keys ...string) *Demand {
@@ -42,9 +42,9 @@ func everyKey(p Plan) []string {
 	return slices.Compact(keys)
 }
 
-func answerOf(t rapid.TB, s xds.State, key string) *workload.OnDemand {
+func answerOf(t rapid.TB, s xds.State, key string) *workloadpb.OnDemand {
 	r, ok := s.Get(xds.OnDemandType, key)
-	answer := &workload.OnDemand{}
+	answer := &workloadpb.OnDemand{}
 	if !ok || r.Body.UnmarshalTo(answer) != nil {
 		t.Fatalf("no answer for %s", key)
 	}
@@ -56,7 +56,7 @@ func checkSelection(t *rapid.T, plan Plan, id mesh.ProxyID, got xds.State, s Sel
 	all, _ := plan.For(id, Own{})
 	for _, typeURL := range xds.Types {
 		for r := range got.All(typeURL) {
-			viaAgent := strings.HasPrefix(r.Name, xds.OnDemandCluster) || strings.HasPrefix(r.Name, byhost.Routes)
+			viaAgent := strings.HasPrefix(r.Name, xds.OnDemandCluster) || strings.HasPrefix(r.Name, hostload.Routes)
 			if whole, _ := all.Get(typeURL, r.Name); whole.Version != r.Version && r.Name != translate.OutboundListener && !viaAgent {
 				t.Fatalf("%s: %s %s differs from what the sidecar may see", id, typeURL, r.Name)
 			}
@@ -201,7 +201,7 @@ func TestCoverRanges(t *testing.T) {
 		for _, text := range strings.Fields(addresses) {
 			owners[netip.MustParseAddr(text)] = &[]mesh.Host{"a"}
 		}
-		if got := fmt.Sprint(coverRanges(pmap.From(owners).Keys())); got != want {
+		if got := fmt.Sprint(coverRanges(immutable.From(owners).Keys())); got != want {
 			t.Errorf("%q: got %s, want %s", addresses, got, want)
 		}
 	}

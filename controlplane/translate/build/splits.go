@@ -5,7 +5,7 @@ import (
 
 	"isthmus.dev/isthmus/controlplane/translate"
 	"isthmus.dev/isthmus/controlplane/world"
-	"isthmus.dev/isthmus/internal/pmap"
+	"isthmus.dev/isthmus/internal/immutable"
 	"isthmus.dev/isthmus/mesh"
 	"isthmus.dev/isthmus/rule"
 )
@@ -109,7 +109,7 @@ func appendSplits(out [][]string, t *rule.Traffic, names []mesh.Host) [][]string
 // markSplits reports the hosts whose splits a changed object has changed. Its routes may be those of another host.
 func (st *step) markSplits(changed func(mesh.Host)) {
 	targets := map[mesh.Host]bool{}
-	for name := range pmap.Diff(st.old.Objects, st.new.Objects) {
+	for name := range immutable.Diff(st.old.Objects, st.new.Objects) {
 		for _, t := range slices.Concat(routingsOf(st.old, name), routingsOf(st.new, name)) {
 			t.AddTargets(targets)
 		}

@@ -7,11 +7,11 @@ import (
 	"strings"
 	"sync"
 
-	"isthmus.dev/isthmus/controlplane/internal/eligibility"
 	"isthmus.dev/isthmus/controlplane/translate"
 	"isthmus.dev/isthmus/controlplane/world"
-	"isthmus.dev/isthmus/internal/pmap"
+	"isthmus.dev/isthmus/internal/immutable"
 	"isthmus.dev/isthmus/mesh"
+	"isthmus.dev/isthmus/rule/eligibility"
 	"isthmus.dev/isthmus/xds"
 )
 
@@ -77,10 +77,10 @@ func (st *step) mark() {
 			changed(host)
 		}
 	}
-	for name := range pmap.Diff(st.old.Services, st.new.Services) {
+	for name := range immutable.Diff(st.old.Services, st.new.Services) {
 		changed(name.LocalHost())
 	}
-	for name := range pmap.Diff(st.old.Imports, st.new.Imports) {
+	for name := range immutable.Diff(st.old.Imports, st.new.Imports) {
 		for _, host := range st.withGlobalName(name.ClusterSetHost()) {
 			if b := st.hosts.At(host); b != nil {
 				if h := st.make(host); h != nil && sameShape(b.host, h) {
@@ -91,26 +91,26 @@ func (st *step) mark() {
 			behind.Put(host, present)
 		}
 	}
-	for name := range pmap.Diff(st.old.Global, st.new.Global) {
+	for name := range immutable.Diff(st.old.Global, st.new.Global) {
 		changed(name.LocalHost())
 	}
-	for host := range pmap.Diff(st.old.VIPs, st.new.VIPs) {
+	for host := range immutable.Diff(st.old.VIPs, st.new.VIPs) {
 		if name, ok := mesh.ServiceOfPodHost(host); ok {
 			host = name.ClusterSetHost()
 		}
 		changed(host)
 	}
-	for name := range pmap.Diff(st.old.ClusterSetIPs, st.new.ClusterSetIPs) {
+	for name := range immutable.Diff(st.old.ClusterSetIPs, st.new.ClusterSetIPs) {
 		changed(name.ClusterSetHost())
 	}
-	for name := range pmap.Diff(st.old.Lingering, st.new.Lingering) {
+	for name := range immutable.Diff(st.old.Lingering, st.new.Lingering) {
 		changed(name.LocalHost())
 		changed(name.ClusterSetHost())
 	}
-	for host := range pmap.Diff(st.old.Rules, st.new.Rules) {
+	for host := range immutable.Diff(st.old.Rules, st.new.Rules) {
 		changed(host)
 	}
-	for name := range pmap.Diff(st.old.Backends, st.new.Backends) {
+	for name := range immutable.Diff(st.old.Backends, st.new.Backends) {
 		st.endpoints[name.LocalHost()] = true
 		if i := st.new.Imports.At(name); i != nil && i.Exporter(st.self.Cluster) != nil {
 			st.endpoints[name.ClusterSetHost()] = true
@@ -240,7 +240,7 @@ func (st *step) renewed(b *built, reshaped bool) *built {
 // replace puts the present form of a host in the place of the one that was built, and notes what follows: all of it is to
 // be built again, or its endpoints alone. A host that is gone keeps its entry, without a host, until its resources are
 // removed.
-func (st *step) replace(hosts *pmap.Edit[mesh.Host, built], referrers *pmap.Edit[mesh.Host, hostSet], name mesh.Host, rebuild, relist map[mesh.Host]bool) {
+func (st *step) replace(hosts *immutable.Edit[mesh.Host, built], referrers *immutable.Edit[mesh.Host, hostSet], name mesh.Host, rebuild, relist map[mesh.Host]bool) {
 	old, known := hosts.Get(name)
 	h := st.make(name)
 	switch {
@@ -276,7 +276,7 @@ func (st *step) replace(hosts *pmap.Edit[mesh.Host, built], referrers *pmap.Edit
 	}
 }
 
-func refer(referrers *pmap.Edit[mesh.Host, hostSet], target mesh.Host, put map[mesh.Host]*struct{}, drop ...mesh.Host) {
+func refer(referrers *immutable.Edit[mesh.Host, hostSet], target mesh.Host, put map[mesh.Host]*struct{}, drop ...mesh.Host) {
 	var of hostSet
 	if had, ok := referrers.Get(target); ok {
 		of = *had

@@ -7,7 +7,7 @@ import (
 	"google.golang.org/protobuf/types/known/anypb"
 	"pgregory.net/rapid"
 
-	"isthmus.dev/isthmus/api/workload"
+	"isthmus.dev/isthmus/api/workloadpb"
 	"isthmus.dev/isthmus/controlplane/world"
 	"isthmus.dev/isthmus/mesh"
 	"isthmus.dev/isthmus/rule"
@@ -88,7 +88,7 @@ func TestTelling(t *testing.T) {
 			t.Errorf("%s: %d proxies have another, want %d; there are %d, want %d; %d were made, 2 at most", c.why, changed, c.changed, len(kinds), c.kinds, made)
 		}
 		for body := range kinds {
-			var told workload.Telemetry
+			var told workloadpb.Telemetry
 			if err := body.UnmarshalTo(&told); err != nil || len(told.Caller.Logs) != 1 || told.Server.Logs[0].File != "/dev/stdout" {
 				t.Errorf("%s: %v, %v", c.why, &told, err)
 			}

@@ -8,9 +8,9 @@ import (
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/types/known/anypb"
 
-	"isthmus.dev/isthmus/internal/flowcontrol"
 	"isthmus.dev/isthmus/rule/resilience"
 	"isthmus.dev/isthmus/xds"
+	"isthmus.dev/isthmus/xds/tuning"
 )
 
 // narrowWindows lowers the HTTP/2 stream windows of the Envoy clusters that a gateway gets. A stalled download holds its whole
@@ -34,7 +34,7 @@ func withNarrowWindow(r resource) (resource, error) {
 	if err := proto.Unmarshal(packed.GetValue(), options); err != nil {
 		return r, err
 	}
-	if !flowcontrol.Narrow(flowcontrol.HTTP2(options), flowcontrol.MeshWindow) {
+	if !tuning.Narrow(tuning.HTTP2(options), tuning.MeshWindow) {
 		return r, nil
 	}
 	if err := anypb.MarshalFrom(packed, options, proto.MarshalOptions{Deterministic: true}); err != nil {

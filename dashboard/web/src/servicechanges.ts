@@ -1,4 +1,4 @@
-// A service's changes in every cluster, as api/rpc/syncrpc/changes.proto defines them. Times are milliseconds, in strings.
+// A service's changes in every cluster, as api/rpc/adminrpc/changes.proto defines them. Times are milliseconds, in strings.
 
 export interface ServiceChange {
   unixMs: string

@@ -9,7 +9,7 @@ import (
 	"slices"
 	"time"
 
-	"isthmus.dev/isthmus/api/admin"
+	"isthmus.dev/isthmus/api/adminpb"
 	"isthmus.dev/isthmus/mesh/traffic"
 )
 
@@ -61,7 +61,7 @@ func (r Row) quantile(q float64) (float64, bool) {
 
 // Read takes from the answer of a cluster's control plane what that cluster's own sidecars have counted. The others tell of
 // theirs themselves.
-func Read(cluster string, edges []*admin.Edge) Rows {
+func Read(cluster string, edges []*adminpb.Edge) Rows {
 	rows := Rows{}
 	attempts, tried := map[Service]uint64{}, map[Service]uint64{}
 	for _, e := range edges {

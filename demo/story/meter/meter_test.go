@@ -6,7 +6,7 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
-	"isthmus.dev/isthmus/api/admin"
+	"isthmus.dev/isthmus/api/adminpb"
 	"isthmus.dev/isthmus/mesh/traffic"
 )
 
@@ -16,20 +16,20 @@ var (
 )
 
 // edge is the calls of a cluster's workload for reviews.
-func edge(from, to, workload string, callers, servers *admin.Calls) *admin.Edge {
-	return &admin.Edge{
-		Source: &admin.Party{Cluster: from}, Destination: &admin.Party{Cluster: to, Workload: workload},
+func edge(from, to, workload string, callers, servers *adminpb.Calls) *adminpb.Edge {
+	return &adminpb.Edge{
+		Source: &adminpb.Party{Cluster: from}, Destination: &adminpb.Party{Cluster: to, Workload: workload},
 		ServiceNamespace: "shop", Service: "reviews", Callers: callers, Servers: servers,
 	}
 }
 
-func calls(number, errors, attempts uint64) *admin.Calls {
-	return &admin.Calls{Number: number, Errors: errors, Attempts: attempts}
+func calls(number, errors, attempts uint64) *adminpb.Calls {
+	return &adminpb.Calls{Number: number, Errors: errors, Attempts: attempts}
 }
 
 // TestRead: each control plane knows more than its own sidecars have counted, which the others tell, too.
 func TestRead(t *testing.T) {
-	edges := []*admin.Edge{
+	edges := []*adminpb.Edge{
 		edge("east", "east", "reviews-v1", calls(10, 0, 11), calls(10, 0, 10)),
 		edge("east", "west", "reviews-v1", calls(5, 1, 7), calls(6, 0, 6)),
 		edge("east", "", "", calls(3, 3, 0), nil),

@@ -6,7 +6,7 @@ import (
 	"time"
 	"unicode/utf8"
 
-	"isthmus.dev/isthmus/internal/golden"
+	"isthmus.dev/isthmus/test/kit/golden"
 )
 
 // scene is a mesh whose west has just begun to fail.

@@ -5,15 +5,15 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
-	pb "isthmus.dev/isthmus/api/observe"
+	"isthmus.dev/isthmus/api/peer/observepb"
 	"isthmus.dev/isthmus/federation/observe"
 )
 
 // beat is the exporter's last pulse: one for all viewers. It is for one goroutine.
 type beat struct {
 	making bool
-	at     time.Time // when last was made
-	last   *pb.Pulse // nil: none yet
+	at     time.Time        // when last was made
+	last   *observepb.Pulse // nil: none yet
 }
 
 // due tells whether another one is to be made for so many viewers, and that it will be.
@@ -36,7 +36,7 @@ func (b *beat) made(now time.Time, p *observe.Pulse) bool {
 }
 
 // message is the last pulse for who gets it now; nil: there is none.
-func (b *beat) message(now time.Time) *pb.ObserveResponse {
+func (b *beat) message(now time.Time) *observepb.ObserveResponse {
 	if b.last == nil {
 		return nil
 	}
@@ -45,11 +45,11 @@ func (b *beat) message(now time.Time) *pb.ObserveResponse {
 		p = proto.CloneOf(p)
 		p.Ago = ago
 	}
-	return &pb.ObserveResponse{Pulse: p}
+	return &observepb.ObserveResponse{Pulse: p}
 }
 
 // pulse hands a viewer the newest pulse, in the place of one that it has not taken yet. Only the exporter's goroutine calls it.
-func (v *viewing) pulse(m *pb.ObserveResponse) {
+func (v *viewing) pulse(m *observepb.ObserveResponse) {
 	if m == nil || v.pulses == nil {
 		return
 	}

@@ -14,7 +14,7 @@ import (
 	"google.golang.org/grpc/metadata"
 	"google.golang.org/grpc/status"
 
-	pb "isthmus.dev/isthmus/api/observe"
+	"isthmus.dev/isthmus/api/peer/observepb"
 	"isthmus.dev/isthmus/federation/observe"
 	"isthmus.dev/isthmus/federation/tunnel"
 	"isthmus.dev/isthmus/mesh"
@@ -58,9 +58,9 @@ type Exporter struct {
 type viewing struct {
 	peer mesh.ClusterName
 	// box has what is to be sent next. While it is full nothing more is made: all counts are in what comes after it.
-	box chan []*pb.ObserveResponse
+	box chan []*observepb.ObserveResponse
 	// pulses has the newest that was not sent yet; nil: the viewer takes none.
-	pulses chan *pb.ObserveResponse
+	pulses chan *observepb.ObserveResponse
 	cancel context.CancelCauseFunc
 }
 
@@ -80,8 +80,8 @@ func NewExporter(c ExporterConfig) *Exporter {
 	return &Exporter{config: c, asked: make(chan question), stopped: make(chan struct{}), viewers: map[mesh.ClusterName]*viewing{}}
 }
 
-// Observe implements that method of syncrpc.SyncServer.
-func (e *Exporter) Observe(g grpc.BidiStreamingServer[pb.ObserveRequest, pb.ObserveResponse]) error {
+// Observe implements that method of peerrpc.SyncServer.
+func (e *Exporter) Observe(g grpc.BidiStreamingServer[observepb.ObserveRequest, observepb.ObserveResponse]) error {
 	peer, ok := e.config.Peer(g.Context())
 	if !ok {
 		return status.Error(codes.Unauthenticated, "a member certificate is required")
@@ -91,9 +91,9 @@ func (e *Exporter) Observe(g grpc.BidiStreamingServer[pb.ObserveRequest, pb.Obse
 	}
 	ctx, cancel := context.WithCancelCause(g.Context())
 	defer cancel(nil)
-	v := &viewing{peer: peer, box: make(chan []*pb.ObserveResponse, 1), cancel: cancel}
+	v := &viewing{peer: peer, box: make(chan []*observepb.ObserveResponse, 1), cancel: cancel}
 	if len(metadata.ValueFromIncomingContext(g.Context(), pulsesHeader)) > 0 {
-		v.pulses = make(chan *pb.ObserveResponse, 1)
+		v.pulses = make(chan *observepb.ObserveResponse, 1)
 	}
 	e.ask(ctx, question{from: v})
 	defer e.ask(context.Background(), question{from: v, ended: true})
@@ -120,7 +120,7 @@ func (e *Exporter) Observe(g grpc.BidiStreamingServer[pb.ObserveRequest, pb.Obse
 }
 
 // receive passes the viewer's questions on.
-func (e *Exporter) receive(ctx context.Context, v *viewing, g grpc.BidiStreamingServer[pb.ObserveRequest, pb.ObserveResponse]) {
+func (e *Exporter) receive(ctx context.Context, v *viewing, g grpc.BidiStreamingServer[observepb.ObserveRequest, observepb.ObserveResponse]) {
 	limit := rate.NewLimiter(questionsPerSecond, questionsAtOnce)
 	for {
 		r, err := g.Recv()
@@ -202,7 +202,7 @@ func (e *Exporter) take(now time.Time, q question) {
 		return
 	}
 	if !e.leases.Ask(now, peer, q.period) {
-		q.from.put([]*pb.ObserveResponse{{Refused: true}})
+		q.from.put([]*observepb.ObserveResponse{{Refused: true}})
 		return
 	}
 	e.turn(now) // who begins to look is told at once
@@ -214,7 +214,7 @@ func (e *Exporter) end(v *viewing) {
 }
 
 // put gives false while the viewer has not taken what came before.
-func (v *viewing) put(messages []*pb.ObserveResponse) bool {
+func (v *viewing) put(messages []*observepb.ObserveResponse) bool {
 	select {
 	case v.box <- messages:
 		return true
@@ -250,7 +250,7 @@ func (e *Exporter) turn(now time.Time) {
 		v := e.viewers[peer]
 		digest, whole := present.For(peer)
 		digest.PeriodMs = uint32(e.leases.Period(peer, t).Milliseconds())
-		var messages []*pb.ObserveResponse
+		var messages []*observepb.ObserveResponse
 		if slices.Contains(t.First, peer) {
 			for _, m := range past {
 				before, _ := m.For(peer)

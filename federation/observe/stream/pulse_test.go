@@ -13,10 +13,10 @@ import (
 	"google.golang.org/grpc/metadata"
 	"google.golang.org/grpc/test/bufconn"
 
-	pb "isthmus.dev/isthmus/api/observe"
-	"isthmus.dev/isthmus/api/rpc/syncrpc"
+	"isthmus.dev/isthmus/api/peer/observepb"
+	"isthmus.dev/isthmus/api/rpc/peerrpc"
 	"isthmus.dev/isthmus/federation/catalog"
-	"isthmus.dev/isthmus/federation/internal/testca"
+	"isthmus.dev/isthmus/federation/federationtest"
 	"isthmus.dev/isthmus/federation/observe"
 	"isthmus.dev/isthmus/federation/tunnel"
 	"isthmus.dev/isthmus/mesh"
@@ -81,7 +81,7 @@ func TestPulses(t *testing.T) {
 		return far()
 	})
 	var questions atomic.Int32
-	s := follow(t, 999, server{observe: func(g grpc.BidiStreamingServer[pb.ObserveRequest, pb.ObserveResponse]) error {
+	s := follow(t, 999, server{observe: func(g grpc.BidiStreamingServer[observepb.ObserveRequest, observepb.ObserveResponse]) error {
 		return e.Observe(&counting{g, &questions})
 	}}, func(s Status) bool { return s.Pulse != nil })
 	if s.Pulse.Calls == nil || *s.Pulse.Calls != *far().Calls || time.Since(s.Pulse.At).Abs() > 10*time.Second {
@@ -114,11 +114,11 @@ func TestDue(t *testing.T) {
 
 // counting counts what a viewer asks.
 type counting struct {
-	grpc.BidiStreamingServer[pb.ObserveRequest, pb.ObserveResponse]
+	grpc.BidiStreamingServer[observepb.ObserveRequest, observepb.ObserveResponse]
 	questions *atomic.Int32
 }
 
-func (c *counting) Recv() (*pb.ObserveRequest, error) {
+func (c *counting) Recv() (*observepb.ObserveRequest, error) {
 	r, err := c.BidiStreamingServer.Recv()
 	if err == nil {
 		c.questions.Add(1)
@@ -129,7 +129,7 @@ func (c *counting) Recv() (*pb.ObserveRequest, error) {
 // TestOlderViewer: one of a version that knows no pulses gets none: it would take one for a digest.
 func TestOlderViewer(t *testing.T) {
 	e := exporting(t, far)
-	client := syncrpc.NewSyncClient(dial(t, server{observe: e.Observe}))
+	client := peerrpc.NewSyncClient(dial(t, server{observe: e.Observe}))
 	newer, err := client.Observe(metadata.AppendToOutgoingContext(t.Context(), pulsesHeader, "1"))
 	if err == nil {
 		_, err = newer.Recv()
@@ -139,7 +139,7 @@ func TestOlderViewer(t *testing.T) {
 	}
 	older, err := client.Observe(t.Context()) // in the place of the other
 	if err == nil {
-		err = older.Send(&pb.ObserveRequest{PeriodMs: 2000})
+		err = older.Send(&observepb.ObserveRequest{PeriodMs: 2000})
 	}
 	for range len(pastSlices) + 1 {
 		response, failed := older.Recv()
@@ -154,11 +154,11 @@ func TestOlderViewer(t *testing.T) {
 
 // TestHostilePulses: impossible ones are dropped, and those that come too often; both are counted, and the last good one stays.
 func TestHostilePulses(t *testing.T) {
-	s := follow(t, 999, server{observe: func(g grpc.BidiStreamingServer[pb.ObserveRequest, pb.ObserveResponse]) error {
+	s := follow(t, 999, server{observe: func(g grpc.BidiStreamingServer[observepb.ObserveRequest, observepb.ObserveResponse]) error {
 		impossible := far().Wire()
 		impossible.Calls.Failed = 1 << 50
-		for _, p := range []*pb.Pulse{far().Wire(), impossible, far().Wire(), far().Wire(), far().Wire(), {}, {}, {}} {
-			if err := g.Send(&pb.ObserveResponse{Pulse: p}); err != nil {
+		for _, p := range []*observepb.Pulse{far().Wire(), impossible, far().Wire(), far().Wire(), far().Wire(), {}, {}, {}} {
+			if err := g.Send(&observepb.ObserveResponse{Pulse: p}); err != nil {
 				return err
 			}
 		}
@@ -184,13 +184,13 @@ func (m meter) Read(b []byte) (int, error) {
 
 // TestPulseOnTheWire: what 1,000 clusters that tell how they are take, with gRPC, HTTP/2 and TLS.
 func TestPulseOnTheWire(t *testing.T) {
-	leaf := testca.New(t).Leaf("west", mesh.PathFederation)
+	leaf := federationtest.New(t).Leaf("west", mesh.PathFederation)
 	listener := bufconn.Listen(1 << 16)
 	g := grpc.NewServer(grpc.Creds(credentials.NewTLS(&tls.Config{Certificates: []tls.Certificate{leaf}})))
 	next := make(chan bool)
-	syncrpc.RegisterSyncServer(g, server{observe: func(g grpc.BidiStreamingServer[pb.ObserveRequest, pb.ObserveResponse]) error {
+	peerrpc.RegisterSyncServer(g, server{observe: func(g grpc.BidiStreamingServer[observepb.ObserveRequest, observepb.ObserveResponse]) error {
 		for range next {
-			if err := g.Send(&pb.ObserveResponse{Pulse: far().Wire()}); err != nil {
+			if err := g.Send(&observepb.ObserveResponse{Pulse: far().Wire()}); err != nil {
 				return err
 			}
 		}
@@ -209,7 +209,7 @@ func TestPulseOnTheWire(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer conn.Close()
-	stream, err := syncrpc.NewSyncClient(conn).Observe(t.Context())
+	stream, err := peerrpc.NewSyncClient(conn).Observe(t.Context())
 	if err != nil {
 		t.Fatal(err)
 	}

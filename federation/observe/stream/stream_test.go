@@ -13,9 +13,9 @@ import (
 	"google.golang.org/grpc/status"
 	"google.golang.org/grpc/test/bufconn"
 
-	catpb "isthmus.dev/isthmus/api/catalogue"
-	pb "isthmus.dev/isthmus/api/observe"
-	"isthmus.dev/isthmus/api/rpc/syncrpc"
+	"isthmus.dev/isthmus/api/peer/cataloguepb"
+	"isthmus.dev/isthmus/api/peer/observepb"
+	"isthmus.dev/isthmus/api/rpc/peerrpc"
 	"isthmus.dev/isthmus/federation/catalog"
 	"isthmus.dev/isthmus/federation/observe"
 	"isthmus.dev/isthmus/mesh"
@@ -23,15 +23,15 @@ import (
 
 // server answers as another cluster.
 type server struct {
-	syncrpc.UnimplementedSyncServer
-	observe func(grpc.BidiStreamingServer[pb.ObserveRequest, pb.ObserveResponse]) error
+	peerrpc.UnimplementedSyncServer
+	observe func(grpc.BidiStreamingServer[observepb.ObserveRequest, observepb.ObserveResponse]) error
 }
 
-func (s server) Observe(g grpc.BidiStreamingServer[pb.ObserveRequest, pb.ObserveResponse]) error {
+func (s server) Observe(g grpc.BidiStreamingServer[observepb.ObserveRequest, observepb.ObserveResponse]) error {
 	return s.observe(g)
 }
 
-func (server) Subscribe(grpc.BidiStreamingServer[catpb.SubscribeRequest, catpb.SubscribeResponse]) error {
+func (server) Subscribe(grpc.BidiStreamingServer[cataloguepb.SubscribeRequest, cataloguepb.SubscribeResponse]) error {
 	return nil
 }
 
@@ -39,7 +39,7 @@ func (server) Subscribe(grpc.BidiStreamingServer[catpb.SubscribeRequest, catpb.S
 func dial(t *testing.T, s server) *grpc.ClientConn {
 	t.Helper()
 	listener, g := bufconn.Listen(1<<16), grpc.NewServer()
-	syncrpc.RegisterSyncServer(g, s)
+	peerrpc.RegisterSyncServer(g, s)
 	go func() { _ = g.Serve(listener) }() // ends with Stop
 	t.Cleanup(g.Stop)
 	conn, err := grpc.NewClient("passthrough:west", grpc.WithTransportCredentials(insecure.NewCredentials()),
@@ -67,12 +67,12 @@ func TestEvicted(t *testing.T) {
 	ended := make(chan error)
 	go func() { ended <- e.Run(ctx) }()
 	defer func() { cancel(); <-ended }()
-	client := syncrpc.NewSyncClient(dial(t, server{observe: e.Observe}))
+	client := peerrpc.NewSyncClient(dial(t, server{observe: e.Observe}))
 	for _, was := range []bool{false, true} {
 		member.Store(was)
 		stream, err := client.Observe(ctx)
 		if err == nil && was {
-			err = stream.Send(&pb.ObserveRequest{PeriodMs: 2000})
+			err = stream.Send(&observepb.ObserveRequest{PeriodMs: 2000})
 		}
 		for range pastSlices {
 			if was && err == nil {
@@ -95,11 +95,11 @@ func TestEvicted(t *testing.T) {
 // TestHuge: a message of 10 MB is not taken, and ends the stream alone.
 func TestHuge(t *testing.T) {
 	tries := make(chan bool, 1)
-	conn := dial(t, server{observe: func(g grpc.BidiStreamingServer[pb.ObserveRequest, pb.ObserveResponse]) error {
+	conn := dial(t, server{observe: func(g grpc.BidiStreamingServer[observepb.ObserveRequest, observepb.ObserveResponse]) error {
 		if _, err := g.Recv(); err != nil {
 			return err
 		}
-		err := g.Send(&pb.ObserveResponse{Digest: make([]byte, 10<<20)})
+		err := g.Send(&observepb.ObserveResponse{Digest: make([]byte, 10<<20)})
 		<-g.Context().Done() // the viewer ends it
 		tries <- true
 		return err

@@ -14,13 +14,13 @@ import (
 	"google.golang.org/grpc/metadata"
 	"google.golang.org/protobuf/proto"
 
-	pb "isthmus.dev/isthmus/api/observe"
-	"isthmus.dev/isthmus/api/rpc/syncrpc"
+	"isthmus.dev/isthmus/api/peer/observepb"
+	"isthmus.dev/isthmus/api/rpc/peerrpc"
 	"isthmus.dev/isthmus/federation/catalog"
 	"isthmus.dev/isthmus/federation/observe"
 	"isthmus.dev/isthmus/internal/backoff"
 	"isthmus.dev/isthmus/internal/bell"
-	"isthmus.dev/isthmus/internal/foreign"
+	"isthmus.dev/isthmus/internal/untrusted"
 	"isthmus.dev/isthmus/mesh"
 )
 
@@ -199,7 +199,7 @@ func (v *Viewer) wish(now time.Time) time.Duration {
 func (v *Viewer) ask(ctx context.Context, name mesh.ClusterName, m *member, conn grpc.ClientConnInterface) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	stream, err := syncrpc.NewSyncClient(conn).Observe(metadata.AppendToOutgoingContext(ctx, pulsesHeader, "1"), grpc.MaxCallRecvMsgSize(observe.MaxBytes))
+	stream, err := peerrpc.NewSyncClient(conn).Observe(metadata.AppendToOutgoingContext(ctx, pulsesHeader, "1"), grpc.MaxCallRecvMsgSize(observe.MaxBytes))
 	if err != nil {
 		return fmt.Errorf("observe cluster %q: %w", name, err)
 	}
@@ -218,9 +218,9 @@ func (v *Viewer) ask(ctx context.Context, name mesh.ClusterName, m *member, conn
 		if wish := v.wish(time.Now()); wish != asked {
 			asked = wish
 			v.change(m, func(s *Status) { s.Asked = wish })
-			question := &pb.ObserveRequest{PeriodMs: uint32(wish.Milliseconds())}
+			question := &observepb.ObserveRequest{PeriodMs: uint32(wish.Milliseconds())}
 			if wish == 0 {
-				question = &pb.ObserveRequest{PeriodMs: uint32(observe.Longest.Milliseconds()), End: true}
+				question = &observepb.ObserveRequest{PeriodMs: uint32(observe.Longest.Milliseconds()), End: true}
 			}
 			if wish > 0 || asking {
 				if err := stream.Send(question); err != nil {
@@ -245,8 +245,8 @@ func (v *Viewer) ask(ctx context.Context, name mesh.ClusterName, m *member, conn
 }
 
 // read takes what a member tells until the stream ends. A fault in what reads it costs the stream.
-func (v *Viewer) read(ctx context.Context, name mesh.ClusterName, m *member, stream grpc.BidiStreamingClient[pb.ObserveRequest, pb.ObserveResponse]) (err error) {
-	defer foreign.Guard(v.config.Log, "digest", string(name), &err)
+func (v *Viewer) read(ctx context.Context, name mesh.ClusterName, m *member, stream grpc.BidiStreamingClient[observepb.ObserveRequest, observepb.ObserveResponse]) (err error) {
+	defer untrusted.Guard(v.config.Log, "digest", string(name), &err)
 	limit := rate.NewLimiter(digestsPerSecond, digestsAtOnce)
 	for {
 		response, err := stream.Recv()
@@ -297,7 +297,7 @@ func (v *Viewer) read(ctx context.Context, name mesh.ClusterName, m *member, str
 }
 
 // pulse takes how a member says that it is.
-func (v *Viewer) pulse(now time.Time, name mesh.ClusterName, m *member, told *pb.Pulse) {
+func (v *Viewer) pulse(now time.Time, name mesh.ClusterName, m *member, told *observepb.Pulse) {
 	p, err := observe.ReadPulse(now, told)
 	if err != nil || !m.pulses.AllowN(now, 1) {
 		v.config.Log.Debug("ignored an invalid cluster health summary", "peer", name, "err", err)

@@ -101,7 +101,7 @@ func writePageScripts(t *testing.T, dir string) (pages []string) {
 	t.Helper()
 	repository := filepath.Join("..", "..", "..")
 	program := filepath.Join(t.TempDir(), "script")
-	output(t, exec.CommandContext(t.Context(), "go", "build", "-C", repository, "-o", program, "./internal/manual/script"))
+	output(t, exec.CommandContext(t.Context(), "go", "build", "-C", repository, "-o", program, "./test/kit/manual/script"))
 	docs := os.DirFS(filepath.Join(repository, "docs"))
 	err := fs.WalkDir(docs, ".", func(page string, _ fs.DirEntry, err error) error {
 		if err != nil || filepath.Ext(page) != ".md" {

@@ -233,7 +233,7 @@ func newOurSide(t *testing.T, c *cluster, o *outside) *ourSide {
 func readEffects(t *testing.T) map[string]string {
 	effects := map[string]string{}
 	var rows []struct{ ID, Effect string }
-	if err := yaml.Unmarshal([]byte(readDocuments(t, inRepository(t, "internal/istiodiff/differences.yaml"))[0]), &rows); err != nil {
+	if err := yaml.Unmarshal([]byte(readDocuments(t, inRepository(t, "cli/migrate/differences.yaml"))[0]), &rows); err != nil {
 		t.Fatal(err)
 	}
 	for _, row := range rows {

@@ -80,7 +80,7 @@ func pageInClone(t *testing.T, page, continuation string, env ...string) inClone
 func pageScript(t *testing.T, name string) string {
 	t.Helper()
 	file := "hack/kube/checks/testdata/manual/" + name
-	return output(t, goCommand(inRepository(t, "."), "run", "./internal/manual/script", "kubernetes", file))
+	return output(t, goCommand(inRepository(t, "."), "run", "./test/kit/manual/script", "kubernetes", file))
 }
 
 // addScript makes such a file available to run_pages.

@@ -88,7 +88,7 @@ func loadSoakBuild(t *testing.T, into ...*cluster) {
 	dir := t.TempDir()
 	binary, image := filepath.Join(dir, "isthmus-controlplane"), filepath.Join(dir, "image.tar")
 	const module = "isthmus.dev/isthmus/"
-	link := fmt.Sprintf("-w -X %[1]sinternal/soakbuild.period=%[2]s -X %[1]strust/ca.soakPeriod=%[2]s", module, soakPeriod)
+	link := fmt.Sprintf("-w -X %[1]sinternal/version.period=%[2]s -X %[1]strust/ca.soakPeriod=%[2]s", module, soakPeriod)
 	for _, args := range [][]string{
 		{"build", "-C", "../../..", "-ldflags", link, "-o", binary, "./cmd/isthmus-controlplane"},
 		{"run", "-C", "../../images", "./cmd/images", "build", "--name", "isthmus.local/controlplane:1", "-o", image,

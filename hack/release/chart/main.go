@@ -18,7 +18,7 @@ import (
 	"helm.sh/helm/v4/pkg/chart/v2/loader"
 	"helm.sh/helm/v4/pkg/chart/v2/util"
 
-	"isthmus.dev/isthmus/internal/installation"
+	"isthmus.dev/isthmus/deploy/installation"
 )
 
 func main() {

@@ -13,8 +13,8 @@ import (
 	"testing"
 	"time"
 
-	"isthmus.dev/isthmus/internal/locate"
-	"isthmus.dev/isthmus/test/internal/testbed"
+	"isthmus.dev/isthmus/proxy/envoy/locate"
+	"isthmus.dev/isthmus/test/kit/testbed"
 )
 
 var (

@@ -5,8 +5,8 @@ import (
 	"testing"
 	"time"
 
-	"isthmus.dev/isthmus/test/internal/testbed"
-	"isthmus.dev/isthmus/test/internal/traffic"
+	"isthmus.dev/isthmus/test/kit/loadgen"
+	"isthmus.dev/isthmus/test/kit/testbed"
 )
 
 const (
@@ -23,7 +23,7 @@ type row struct {
 	testbed.Scenario
 	// length is the least time until the repair. A restart or a burst takes as long as it needs.
 	length time.Duration
-	burst  traffic.Burst
+	burst  loadgen.Burst
 	// limited gives the sidecars of the client and of the victims a CPU limit.
 	limited bool
 	// prepare, if set, returns the scenario. What it adds to the demo would change the rows before it.
@@ -40,10 +40,10 @@ func rows(b *testing.B, m *testbed.Mesh, cli testbed.CLI) (all []row) {
 			all = append(all, r)
 		}
 	}
-	burst := func(name string, protocol traffic.Protocol, count int, limited bool) {
+	burst := func(name string, protocol loadgen.Protocol, count int, limited bool) {
 		s := m.NoFault()
 		s.Name, s.Service, s.Victims = name, m.Single, m.Single.Preferred
-		add("burst", row{length: brief, burst: traffic.Burst{Protocol: protocol, Count: count}, limited: limited}, s)
+		add("burst", row{length: brief, burst: loadgen.Burst{Protocol: protocol, Count: count}, limited: limited}, s)
 	}
 	pods := m.ApplicationFaults(b)
 	add("restarted", row{}, m.Restarts()...)
@@ -57,12 +57,12 @@ func rows(b *testing.B, m *testbed.Mesh, cli testbed.CLI) (all []row) {
 	add("pods", row{length: brief, limited: true}, named(b, pods, "all-drop"))
 	add("killed", row{length: brief, limited: true}, named(b, m.Kills(), "gateway"))
 	// The bursts follow the faults, and the largest is last, because a proxy that one overloads can take long to recover.
-	burst("http", traffic.HTTP, 500, true)
-	burst("tcp", traffic.TCP, 150, true)
-	burst("websocket", traffic.WebSocket, 500, true)
-	burst("http", traffic.HTTP, 3000, false)
-	burst("tcp", traffic.TCP, 1000, false)
-	burst("websocket", traffic.WebSocket, 3000, false)
+	burst("http", loadgen.HTTP, 500, true)
+	burst("tcp", loadgen.TCP, 150, true)
+	burst("websocket", loadgen.WebSocket, 500, true)
+	burst("http", loadgen.HTTP, 3000, false)
+	burst("tcp", loadgen.TCP, 1000, false)
+	burst("websocket", loadgen.WebSocket, 3000, false)
 	return append(all, directRows(b, m, cli)...)
 }
 
@@ -86,7 +86,7 @@ func directRows(b *testing.B, m *testbed.Mesh, cli testbed.CLI) (all []row) {
 	}
 	second := sync.OnceValue(func() testbed.Scenario { return over["tcp"]().SecondAddress(b, cli) })
 	add("tcp/two-addresses/one-lost", row{length: long}, second)
-	add("tcp/two-addresses/burst", row{length: brief, burst: traffic.Burst{Protocol: traffic.TCP, Count: 1000}}, func() testbed.Scenario {
+	add("tcp/two-addresses/burst", row{length: brief, burst: loadgen.Burst{Protocol: loadgen.TCP, Count: 1000}}, func() testbed.Scenario {
 		second()
 		return m.NoFault()
 	})
@@ -124,10 +124,10 @@ func (r row) play(b *testing.B, bed *testbed.Bed, out *result) {
 	// The next row's warm-up waits until the victims are in use again.
 	report := trial.Stop(b)
 	out.cut = len(report.Cut())
-	out.requests = report.Requests.Before(end).Where(func(r traffic.Request) bool {
+	out.requests = report.Requests.Before(end).Where(func(r loadgen.Request) bool {
 		return r.Due.Add(r.Delay + r.Latency).After(trial.Injected)
 	})
-	for _, rs := range []traffic.Requests{out.requests, out.burst} {
+	for _, rs := range []loadgen.Requests{out.requests, out.burst} {
 		if len(rs.Failed()) > 0 {
 			b.Logf("%.400s", rs)
 		}

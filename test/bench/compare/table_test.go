@@ -9,14 +9,14 @@ import (
 	"text/tabwriter"
 	"time"
 
-	"isthmus.dev/isthmus/test/internal/traffic"
+	"isthmus.dev/isthmus/test/kit/loadgen"
 )
 
 // result is one row on one build.
 type result struct {
 	row, build      string
 	finished        bool
-	requests, burst traffic.Requests
+	requests, burst loadgen.Requests
 	cut             int // sessions
 	cpu             time.Duration
 }
@@ -46,7 +46,7 @@ func (r result) cells() string {
 		return "error" + strings.Repeat("\t-", 9)
 	}
 	failed := func(method string) int { return len(r.requests.Method(method).Failed()) }
-	percentiles := func(rs traffic.Requests) string {
+	percentiles := func(rs loadgen.Requests) string {
 		return fmt.Sprintf("%.1f\t%.1f", rs.Percentile(90).Seconds()*1000, rs.Percentile(99).Seconds()*1000)
 	}
 	burst := "-\t-\t-"
@@ -58,7 +58,7 @@ func (r result) cells() string {
 }
 
 func TestTableGroupsBuildsByRow(t *testing.T) {
-	requests := traffic.Requests{{Method: http.MethodGet}, {Method: http.MethodPost, Latency: 7 * time.Millisecond, Err: "503"}}
+	requests := loadgen.Requests{{Method: http.MethodGet}, {Method: http.MethodPost, Latency: 7 * time.Millisecond, Err: "503"}}
 	var out strings.Builder
 	err := table{
 		{row: "a", build: "old", finished: true, requests: requests, cut: 4, cpu: time.Second},

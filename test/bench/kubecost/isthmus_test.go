@@ -8,9 +8,9 @@ import (
 	"testing"
 	"time"
 
-	"isthmus.dev/isthmus/internal/transport"
+	"isthmus.dev/isthmus/api/rpc/transport"
 	"isthmus.dev/isthmus/mesh"
-	"isthmus.dev/isthmus/test/internal/simsidecar"
+	"isthmus.dev/isthmus/test/kit/simsidecar"
 )
 
 // current names the build of this checkout.

@@ -12,7 +12,7 @@ import (
 	"testing"
 	"time"
 
-	"isthmus.dev/isthmus/test/internal/behaviour"
+	"isthmus.dev/isthmus/test/kit/behaviour"
 )
 
 // defaultMemoryLimit is the limit that the injector gives a sidecar under a ResourceQuota.

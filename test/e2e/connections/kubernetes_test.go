@@ -16,7 +16,7 @@ import (
 	"testing"
 
 	"isthmus.dev/isthmus/demo/topology"
-	"isthmus.dev/isthmus/test/internal/behaviour"
+	"isthmus.dev/isthmus/test/kit/behaviour"
 )
 
 // TestConnectionsOverIPv6 runs the table between the IPv6-only clusters of a Kubernetes lab, which make test-kube-ipv6 starts.

@@ -12,7 +12,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"isthmus.dev/isthmus/test/internal/behaviour"
+	"isthmus.dev/isthmus/test/kit/behaviour"
 )
 
 // memoryCgroup creates a cgroup with a memory limit and no swap, and returns where it is mounted. It needs root.

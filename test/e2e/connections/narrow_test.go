@@ -10,8 +10,8 @@ import (
 	"testing"
 	"time"
 
-	"isthmus.dev/isthmus/test/internal/behaviour"
-	"isthmus.dev/isthmus/test/internal/testbed"
+	"isthmus.dev/isthmus/test/kit/behaviour"
+	"isthmus.dev/isthmus/test/kit/testbed"
 )
 
 const (

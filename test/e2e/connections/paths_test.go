@@ -14,7 +14,7 @@ import (
 
 	"isthmus.dev/isthmus/demo/control"
 	"isthmus.dev/isthmus/demo/topology"
-	"isthmus.dev/isthmus/test/internal/behaviour"
+	"isthmus.dev/isthmus/test/kit/behaviour"
 )
 
 // The paths. Clients run in north, and west is behind the hub east. Only east has routeByHost and an ingress gateway.

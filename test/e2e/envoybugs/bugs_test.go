@@ -20,7 +20,7 @@ import (
 	"testing"
 	"time"
 
-	"isthmus.dev/isthmus/internal/testport"
+	"isthmus.dev/isthmus/test/kit/testport"
 )
 
 // TestEnvoyStillHasBugs fails when an Envoy no longer needs a workaround.

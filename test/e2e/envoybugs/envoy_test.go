@@ -12,7 +12,7 @@ import (
 	"testing"
 	"time"
 
-	"isthmus.dev/isthmus/internal/testport"
+	"isthmus.dev/isthmus/test/kit/testport"
 )
 
 const extensions = "type.googleapis.com/envoy.extensions."

@@ -1,4 +1,4 @@
-// The keys end in a reason of controlplane/event.
+// The keys end in a reason of controlplane/telemetry/event.
 export const en = {
   eventStarted: 'started', eventJoined: 'joined', eventLeft: 'left the federation', eventEvicted: 'evicted', eventUnblocked: 'unblocked',
   eventUndrained: 'drain ended', eventNoEndpoints: 'no ready endpoints', eventHasEndpoints: 'endpoints ready', eventCrashed: 'crashed', eventExported: 'exported',

@@ -1,4 +1,4 @@
-// The keys that start with "cause" end in a reason of controlplane/internal/diagnosis.
+// The keys that start with "cause" end in a reason of controlplane/telemetry/stat.
 export const en = {
   failuresTitle: 'Failed in the last minute', failureCause: 'Cause', failureStatus: 'Status', failureFlags: 'Response flags', failureBackend: 'Routed to', failureClient: 'Client cluster',
   failuresUnreported: 'Another cluster reports causes only for the present, and only if it has an ObserverGrant for this cluster, and runs a recent release.',

@@ -30,7 +30,7 @@ export const zh: Record<keyof typeof en, string> = {
   podYaml: '只显示网格使用的字段。', redactedYaml: '可能是凭据的值已替换为“(redacted)”。',
 }
 
-/** notes translates the notes of a suggested policy, by their codes in controlplane/internal/inspection. */
+/** notes translates the notes of a suggested policy, by their codes in controlplane/admin/inspection. */
 export const notes: Record<string, string> = {
   elsewhere: '此服务只在其他集群中运行：{names}。只有它们知道其策略和明文客户端，请查询其中一个集群。',
   noSidecar: '此服务在本集群中没有带 Sidecar 的实例，因此没有 Sidecar 报告其客户端。',

@@ -1,2 +1,0 @@
-// Package admin holds the messages of the admin API behind the command line (admin.proto).
-package admin

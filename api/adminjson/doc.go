@@ -1,0 +1,2 @@
+// Package adminjson has the JSON documents that the CLI and the dashboard share.
+package adminjson

@@ -1,0 +1,136 @@
+package adminjson
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"isthmus.dev/isthmus/api/adminpb"
+	"isthmus.dev/isthmus/mesh/health"
+)
+
+// This file orders the control plane's list of problems and states its verdict, alike for the CLI and the dashboard.
+
+// The severities. Advice threatens no traffic.
+const (
+	Critical = "critical"
+	Warning  = "warning"
+	Advice   = "advice"
+)
+
+// mostItems limits a report.
+const mostItems = 100
+
+// advisory lists the checks whose warnings are about hardening, housekeeping or telemetry, or about a state that an operator chose.
+var advisory = strings.Fields(`access-logs admin-permission bridge collector corporate-ca drain dropped etcd-key
+	gateway-exposure host-owners host-reserve member-aliases mesh-clusters private-exports
+	proxy-tags proxy-versions recovery recovery-file recovery-outdated retired-root-key root-issuer sock-diag
+	telemetry telemetry-store`)
+
+// ProblemsOfChecks returns a problem for each check that did not pass, unless another check explains it.
+func ProblemsOfChecks(checks []*adminpb.Check) (out []*adminpb.Problem) {
+	for _, c := range checks {
+		p := &adminpb.Problem{Id: "check/" + c.GetId(), Severity: Warning, Summary: c.GetMessage(), Hint: c.GetHint()}
+		switch status := health.Status(c.GetStatus()); {
+		case status == health.Fail:
+			p.Severity = Critical
+		case status != health.Warn || c.GetCausedBy() != "":
+			continue
+		case slices.Contains(advisory, c.GetId()):
+			p.Severity = Advice
+		}
+		out = append(out, p)
+	}
+	return out
+}
+
+// ProblemReport is the list in JSON.
+type ProblemReport struct {
+	// Health is well only if Items is empty and Current is set. Otherwise it is failing, degraded or stale.
+	Health  string    `json:"health"`
+	Verdict string    `json:"verdict"`
+	Current bool      `json:"current"`
+	Items   []Problem `json:"items"` // the worst first
+	Rest    int       `json:"rest"`
+	Advice  []Problem `json:"advice"`
+}
+
+// Problem is an [adminpb.Problem] in JSON.
+type Problem struct {
+	ID       string           `json:"id"`
+	Kind     string           `json:"kind"`
+	Severity string           `json:"severity"`
+	Summary  string           `json:"summary"`
+	Clients  []string         `json:"clients"`
+	Since    *time.Time       `json:"since"`
+	Cause    string           `json:"cause"`
+	Next     string           `json:"next"`
+	Hint     string           `json:"hint"`
+	Cluster  string           `json:"cluster"` // of the kind cluster
+	Services []ProblemService `json:"services"`
+	Requests uint64           `json:"requests"`
+	Errors   uint64           `json:"errors"`
+}
+
+// ProblemService is a destination. An external host has no namespace.
+type ProblemService struct {
+	Namespace string `json:"namespace"`
+	Name      string `json:"name"`
+}
+
+// ProblemReportOf orders a list and judges it.
+func ProblemReportOf(list *adminpb.ProblemList) ProblemReport {
+	out := ProblemReport{Health: string(health.Well), Verdict: "no problems", Current: !list.GetStale(), Items: []Problem{}, Advice: []Problem{}}
+	critical := 0
+	for _, p := range slices.SortedFunc(slices.Values(list.GetItems()), compare) {
+		if p.GetSeverity() == Advice {
+			out.Advice = append(out.Advice, itemOf(p))
+			continue
+		}
+		out.Items = append(out.Items, itemOf(p))
+		if p.GetSeverity() == Critical {
+			critical++
+		}
+	}
+	switch n := len(out.Items); {
+	case n == 1:
+		out.Health, out.Verdict = string(health.Degraded), "1 problem"
+	case n > 1:
+		out.Health, out.Verdict = string(health.Degraded), fmt.Sprintf("%d problems", n)
+	case !out.Current:
+		out.Health, out.Verdict = "stale", "no known problems, but the list may be incomplete"
+	}
+	if critical > 0 {
+		out.Health, out.Verdict = string(health.Failing), fmt.Sprintf("%s, %d critical", out.Verdict, critical)
+	}
+	out.Rest = max(0, len(out.Items)-mostItems)
+	out.Items = out.Items[:len(out.Items)-out.Rest]
+	return out
+}
+
+func compare(a, b *adminpb.Problem) int {
+	order := []string{Critical, Warning, Advice}
+	return cmp.Or(cmp.Compare(slices.Index(order, a.GetSeverity()), slices.Index(order, b.GetSeverity())),
+		cmp.Compare(b.GetErrors(), a.GetErrors()), cmp.Compare(a.GetId(), b.GetId()))
+}
+
+func itemOf(p *adminpb.Problem) Problem {
+	kind, subject, _ := strings.Cut(p.GetId(), "/")
+	item := Problem{
+		ID: p.GetId(), Kind: kind, Severity: p.GetSeverity(), Summary: p.GetSummary(), Clients: append([]string{}, p.GetClients()...),
+		Cause: p.GetCause(), Next: p.GetNext(), Hint: p.GetHint(), Services: []ProblemService{}, Requests: p.GetRequests(), Errors: p.GetErrors(),
+	}
+	if kind == "cluster" {
+		item.Cluster = subject
+	}
+	if ms := p.GetSinceUnixMs(); ms != 0 {
+		item.Since = new(time.UnixMilli(ms).UTC().Truncate(time.Second))
+	}
+	for _, s := range p.GetServices() {
+		at := strings.IndexByte(s, '/')
+		item.Services = append(item.Services, ProblemService{s[:max(0, at)], s[at+1:]})
+	}
+	return item
+}

@@ -1,0 +1,2 @@
+// Package adminpb holds the messages of the admin API behind the command line (admin.proto).
+package adminpb

@@ -1,2 +1,0 @@
-// Package audit holds the wire form of the audit log of a federation's trust (audit.proto).
-package audit

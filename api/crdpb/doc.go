@@ -1,0 +1,2 @@
+// Package crdpb has the specs of Isthmus's own Kubernetes kinds.
+package crdpb

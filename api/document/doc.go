@@ -1,2 +1,0 @@
-// Package document holds the wire form of the federation document (document.proto).
-package document

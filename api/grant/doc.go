@@ -1,2 +1,0 @@
-// Package grant is the configuration object ObserverGrant as people write it (grant.proto).
-package grant

@@ -1,2 +1,0 @@
-// Package observe holds the messages in which clusters tell each other what was counted about calls (observe.proto).
-package observe

@@ -1,0 +1,2 @@
+// Package documentpb holds the wire form of the federation document (document.proto).
+package documentpb

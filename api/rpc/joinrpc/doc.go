@@ -1,2 +1,0 @@
-// Package joinrpc holds the gRPC stubs of joining and of membership.
-package joinrpc

@@ -1,0 +1,3 @@
+// Package peerrpc has the gRPC services between control planes: joining, catalogue streams, hubs, drains and authority
+// transfer.
+package peerrpc

@@ -1,2 +1,0 @@
-// Package syncrpc holds the gRPC stubs of the catalogue streams.
-package syncrpc

@@ -1,3 +1,0 @@
-// Package tap holds the messages in which calls are shown as they happen (tap.proto): from an agent to its control plane, from there to other
-// clusters and to people.
-package tap

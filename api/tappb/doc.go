@@ -1,0 +1,3 @@
+// Package tappb holds the messages in which calls are shown as they happen (tap.proto): from an agent to its control plane, from there to other
+// clusters and to people.
+package tappb

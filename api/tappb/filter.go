@@ -1,0 +1,50 @@
+package tappb
+
+import (
+	"fmt"
+	"strconv"
+	"strings"
+)
+
+// DefaultMost is how many requests per second a tap reports unless the user sets a limit.
+const DefaultMost = 100
+
+// ParseFilter returns the filter for the values of the flags of `isthmus tap` that have these names.
+func ParseFilter(from, to, path, method, status string) (*Filter, error) {
+	least, most, err := statuses(status)
+	return &Filter{From: ParseSubject(from, ""), To: ParseSubject(to, ""), Path: path, Method: method, LeastStatus: least, MostStatus: most}, err
+}
+
+// ParseSubject reads NAME or NAME.NAMESPACE; the latter where no namespace is given. A whole host is a name.
+func ParseSubject(text, namespace string) *Subject {
+	if text == "" {
+		return nil
+	}
+	if name, of, ok := strings.Cut(text, "."); ok && namespace == "" && !strings.Contains(of, ".") {
+		return &Subject{Name: name, Namespace: of}
+	}
+	return &Subject{Name: text, Namespace: namespace}
+}
+
+// statuses reads 404, 5xx or >=400; most 0 is no bound.
+func statuses(text string) (least, most uint32, err error) {
+	if text == "" {
+		return 0, 0, nil
+	}
+	number := func(s string) uint32 {
+		n, fail := strconv.ParseUint(s, 10, 16)
+		if fail != nil || n < 100 || n > 599 {
+			err = fmt.Errorf("--status %q is not a status such as 404, 5xx or '>=400'", text)
+		}
+		return uint32(n)
+	}
+	if class, ok := strings.CutSuffix(strings.ToLower(text), "xx"); ok {
+		least = number(class + "00")
+		return least, least + 99, err
+	}
+	if s, ok := strings.CutPrefix(text, ">="); ok {
+		return number(s), 0, err
+	}
+	least = number(text)
+	return least, least, err
+}

@@ -1,0 +1,152 @@
+package route
+
+import (
+	"context"
+	"encoding/json"
+	"net/netip"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"isthmus.dev/isthmus/api/adminpb"
+	"isthmus.dev/isthmus/cli/command"
+	"isthmus.dev/isthmus/internal/exit"
+	"isthmus.dev/isthmus/internal/terminal"
+)
+
+func newAuthz(g *command.Globals) *cobra.Command {
+	c := &cobra.Command{Use: "authz", Short: "Check authorization policies", Example: "  isthmus --context west authz check --from shop/storefront --to reviews.shop:8080/"}
+	c.AddCommand(newAuthzCheck(g))
+	return c
+}
+
+// authzDoc is the answer of authz check in JSON; null is what no object says.
+type authzDoc struct {
+	Allowed  bool    `json:"allowed"`
+	Rule     *string `json:"rule"`
+	Path     string  `json:"path"`
+	Reason   string  `json:"reason"`
+	File     *string `json:"file"`
+	Line     *int32  `json:"line"`
+	Caller   *string `json:"caller"` // null: without an identity
+	Workload string  `json:"workload"`
+	Port     uint32  `json:"port"`
+}
+
+func newAuthzCheck(g *command.Globals) *cobra.Command {
+	var from, to, method, ip, claims string
+	var headers []string
+	c := &cobra.Command{
+		Use:   "check --from NS/ACCOUNT[@CLUSTER] --to WORKLOAD[.NS][:PORT][/PATH]",
+		Short: "Show whether a request is allowed, and which policy decides",
+		Long: `Checks whether a workload in this cluster would accept a request, by the export's list of clusters
+and the authorization policies. No request is sent.
+
+WORKLOAD is a pod's name, or a service account, "app" label or service, which selects the first
+instance that matches.
+
+With --from outside or an IP address, the request comes to an ingress gateway, and --to is
+HOST[:PORT][/PATH].
+
+The exit code is 0 if the request is allowed and 77 if it is denied.`,
+		Example: `  isthmus --context west authz check --from shop/storefront --to reviews.shop:8080/
+  isthmus --context west authz check --from shop/caller@east --to reviews.shop:8080/admin --method DELETE`,
+		Args: cobra.NoArgs,
+		RunE: func(c *cobra.Command, _ []string) error {
+			request, err := authorizeRequest(g, from, to, ip, headers)
+			if err != nil {
+				return err
+			}
+			if request.Method, request.Claims = method, claims; claims != "" && json.Unmarshal([]byte(claims), &map[string]any{}) != nil {
+				return exit.Usagef("--claims %q is not a JSON object", claims)
+			}
+			refused := false
+			err = command.WithClient(c.Context(), g, func(ctx context.Context, cp command.Client) error {
+				response, err := cp.Mesh.Authorize(ctx, request)
+				if err != nil {
+					return err
+				}
+				refused = !response.GetAllowed()
+				doc := docOfRuling(response)
+				return g.Printer.Print(terminal.View{Doc: doc, Names: []string{verb(doc)}, Text: func(p *terminal.Printer) { printRuling(p, doc, from) }})
+			})
+			if err == nil && refused {
+				return exit.Silently(exit.NotAllowed)
+			}
+			return err
+		},
+	}
+	flags := c.Flags()
+	flags.StringVar(&from, "from", "", "client: NAMESPACE/ACCOUNT[@CLUSTER]; - for a plaintext client; the word outside or an IP address for ingress traffic")
+	flags.StringVar(&to, "to", "", "destination: WORKLOAD[.NAMESPACE][:PORT][/PATH]")
+	flags.StringVar(&method, "method", "GET", "HTTP method")
+	flags.StringArrayVar(&headers, "header", nil, "request header, NAME=VALUE; repeatable")
+	flags.StringVar(&ip, "ip", "", "client IP address, for policies that match on it")
+	flags.StringVar(&claims, "claims", "", `claims of a JWT that is assumed valid, as JSON: {"iss": "…", "sub": "…"}`)
+	command.Must(c.MarkFlagRequired("from"))
+	command.Must(c.MarkFlagRequired("to"))
+	return c
+}
+
+// authorizeRequest reads the flags.
+func authorizeRequest(g *command.Globals, from, to, ip string, headers []string) (*adminpb.AuthorizeRequest, error) {
+	target, err := explainRequest(g, "-", to, headers, nil)
+	if err != nil {
+		return nil, err
+	}
+	request := &adminpb.AuthorizeRequest{
+		Address: ip, Workload: target.GetHost(), WorkloadNamespace: target.GetNamespace(), Port: target.GetPort(), Path: target.GetPath(), Headers: target.GetHeaders(),
+	}
+	if _, err := netip.ParseAddr(ip); ip != "" && err != nil {
+		return nil, exit.Usagef("--ip %q is not an IP address", ip)
+	}
+	if _, err := netip.ParseAddr(from); err == nil {
+		request.Outside, request.Address = true, from
+		return request, nil
+	}
+	if from == "-" || from == outside {
+		request.Outside = from == outside
+		return request, nil
+	}
+	who, cluster, named := strings.Cut(from, "@")
+	namespace, account, ok := strings.Cut(who, "/")
+	if !ok || namespace == "" || account == "" || named && cluster == "" {
+		return nil, exit.Usagef("--from %q is not NAMESPACE/ACCOUNT[@CLUSTER]", from)
+	}
+	request.Namespace, request.Account, request.Cluster = namespace, account, cluster
+	return request, nil
+}
+
+func docOfRuling(r *adminpb.AuthorizeResponse) authzDoc {
+	doc := authzDoc{Allowed: r.GetAllowed(), Rule: terminal.Optional(r.GetObject()), Path: r.GetPath(), Reason: r.GetReason(), File: terminal.Optional(r.GetFile()),
+		Caller: terminal.Optional(r.GetCaller()), Workload: r.GetWorkload(), Port: r.GetPort()}
+	if line := r.GetLine(); line > 0 {
+		doc.Line = &line
+	}
+	return doc
+}
+
+func verb(doc authzDoc) string {
+	if doc.Allowed {
+		return "allowed"
+	}
+	return "denied"
+}
+
+func printRuling(p *terminal.Printer, doc authzDoc, from string) {
+	color, caller := terminal.Green, from
+	if from == "-" {
+		caller = "plaintext"
+	}
+	if !doc.Allowed {
+		color = terminal.Red
+	}
+	if doc.Caller != nil {
+		caller = *doc.Caller
+	}
+	p.Printf("%s -> %s:%d: %s\n", terminal.Clean(caller), terminal.Clean(doc.Workload), doc.Port, p.Paint(color, verb(doc)))
+	p.Printf("  %s\n", terminal.Clean(doc.Reason))
+	if doc.Rule != nil {
+		p.Printf("  by %s\n", terminal.Clean(originOf(explainStepDoc{Object: doc.Rule, Path: terminal.Optional(doc.Path), File: doc.File, Line: doc.Line})))
+	}
+}

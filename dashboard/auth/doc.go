@@ -1,0 +1,2 @@
+// Package auth decides who may open the dashboard: local sessions, Kubernetes tokens and OIDC.
+package auth

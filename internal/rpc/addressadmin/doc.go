@@ -1,2 +1,0 @@
-// Package addressadmin is the generated admin API for gateway addresses that the federation document does not list.
-package addressadmin

@@ -1,2 +1,0 @@
-// Package drainsync is the generated API by which a member previews its drain at the others.
-package drainsync

@@ -1,2 +1,0 @@
-// Package profileadmin is the generated admin API for runtime profiles. It is internal, so that its Go names can change.
-package profileadmin

@@ -1,2 +1,0 @@
-// Package relaysync holds the generated code of the service that relays connections between control planes.
-package relaysync
