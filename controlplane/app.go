@@ -1,5 +1,5 @@
 // Package controlplane wires one control plane together. app.go has the parts of every replica, and leader.go those of the leader.
-// Read each from top to bottom: a part is built from those before it.
+// Read each from top to bottom: a part is built from those before it. The other files have the parts' settings.
 // The parts are the packages below this one, of which platform hides where the control plane runs.
 package controlplane
 

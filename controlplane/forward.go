@@ -36,9 +36,9 @@ func (r *process) newForwarder(ctx context.Context) (*forward.Forwarder, error) 
 	return forward.New(forward.Config{
 		Name: r.ReplicaListen.String(), Listeners: listeners, Dial: r.follower.Dial, Log: loglevel.Of(r.Log, "admin"),
 		Hosts: func() []string { return observerport.Hosts(observeHost) },
-		Origin: admin.Origin{
+		Origin: platform.Origin{
 			WorkloadSocket: r.socket(workloadSocket), MetricsSocket: r.socket(standalone.MetricsSocket),
-			AdminAddress: admin.ClientAddress(r.AdminListen), ObserveAddress: admin.ClientAddress(r.ObserveListen),
+			AdminAddress: platform.ClientAddress(r.AdminListen), ObserveAddress: platform.ClientAddress(r.ObserveListen),
 		},
 	}), nil
 }

@@ -16,7 +16,7 @@ import (
 
 // newMonitor builds the part that measures what expires or fills, and connects it to the metrics.
 func (r *process) newMonitor(cluster platform.Cluster, local *observability.Cluster, allocator *commit.Committer, core *federation.Core,
-	enrollment *machines.Service, admins *admin.Remote, observers *admin.Observers) *checks.LimitMonitor {
+	enrollment *machines.Service, admins *admin.Remote, observers *observability.Observers) *checks.LimitMonitor {
 	inMemory := func(read func() []limits.Reading) checks.LimitSource {
 		return func(context.Context) []limits.Reading { return read() }
 	}

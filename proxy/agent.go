@@ -22,24 +22,18 @@ import (
 
 	"isthmus.dev/isthmus/api/rpc/rpcerror"
 	"isthmus.dev/isthmus/api/rpc/transport"
-	"isthmus.dev/isthmus/api/workloadpb"
 	"isthmus.dev/isthmus/internal/httpserver"
-	"isthmus.dev/isthmus/internal/loglevel"
 	"isthmus.dev/isthmus/internal/profile"
 	"isthmus.dev/isthmus/mesh"
 	"isthmus.dev/isthmus/mesh/traffic"
 	"isthmus.dev/isthmus/proxy/dns/external"
 	"isthmus.dev/isthmus/proxy/envoy"
-	"isthmus.dev/isthmus/proxy/envoy/bootstrap"
 	"isthmus.dev/isthmus/proxy/health"
 	"isthmus.dev/isthmus/proxy/hubtunnel"
 	"isthmus.dev/isthmus/proxy/identity"
-	"isthmus.dev/isthmus/proxy/identity/spiffe"
 	"isthmus.dev/isthmus/proxy/ondemand"
-	"isthmus.dev/isthmus/proxy/rewrite/direct"
 	"isthmus.dev/isthmus/proxy/rewrite/dualstack"
 	"isthmus.dev/isthmus/proxy/rewrite/loopback"
-	"isthmus.dev/isthmus/proxy/rewrite/upstreamlimit"
 	"isthmus.dev/isthmus/proxy/tcpconn/deadport"
 	"isthmus.dev/isthmus/proxy/tcpconn/pathloss"
 	"isthmus.dev/isthmus/proxy/tcpconn/revocation"
@@ -49,7 +43,6 @@ import (
 	"isthmus.dev/isthmus/proxy/xdsproxy"
 	"isthmus.dev/isthmus/proxy/xdsproxy/gatewaysecrets"
 	"isthmus.dev/isthmus/trust/store"
-	"isthmus.dev/isthmus/xds"
 	"isthmus.dev/isthmus/xds/stream"
 	"isthmus.dev/isthmus/xds/xdsname"
 )
@@ -119,75 +112,32 @@ func New(cfg Config) (*Agent, error) {
 	return a, nil
 }
 
-// wire builds the parts. Each depends only on those before it.
+// wire builds the parts. Each depends only on those before it; parts.go has their settings.
 func (a *Agent) wire() error {
-	cfg := a.cfg
-	state, err := store.Open(cfg.StateDir)
+	state, err := store.Open(a.cfg.StateDir)
 	if err != nil {
 		return fmt.Errorf("open the state directory: %w", err)
 	}
-	a.identity = identity.New(identity.Config{
-		Proxy: cfg.proxy(), ControlPlane: a.sockets.workload, State: state, Token: cfg.Token, Projected: cfg.Projected, Register: cfg.Register, Log: cfg.Log,
-	})
-	user := os.Getuid()
-	if cfg.WorkloadSocket != "" {
-		user = spiffe.Anybody
-	}
-	a.application = identity.NewApplication(a.identity, user)
-	a.envoy, err = envoy.New(envoy.Config{
-		Path: cfg.Envoy, StateDir: cfg.StateDir, Concurrency: cfg.Concurrency, LogLevel: cfg.EnvoyLogLevel, Output: cfg.EnvoyLog, Party: a.identity.Party, Log: cfg.Log,
-		Reset: a.sockets.reset,
-		Bootstrap: bootstrap.Config{
-			Kind: cfg.Kind, Instance: cfg.Instance, Namespace: cfg.Namespace, Zone: cfg.Zone,
-			AdminSocket: a.sockets.envoy, ADSSocket: a.sockets.ads, Unmarked: cfg.Unmarked,
-		},
-	})
-	if err != nil {
+	a.identity = a.newIdentity(state)
+	a.application = a.newApplication()
+	if a.envoy, err = a.newEnvoy(); err != nil {
 		return err
 	}
-	a.telemetry = telemetry.New(telemetry.Config{Instance: cfg.Instance, Party: a.identity.Party, Runtime: a.envoy.Runtime, Log: cfg.Log})
-	a.families = dualstack.New(cfg.Kind, cfg.Log)
-	marked := cfg.Kind == mesh.Sidecar && !cfg.Unmarked
-	a.suspects = suspect.New(suspect.Config{Marked: marked, IPv6: a.dialsIPv6(), Reset: a.sockets.reset, Log: cfg.Log})
+	a.telemetry = telemetry.New(telemetry.Config{Instance: a.cfg.Instance, Party: a.identity.Party, Runtime: a.envoy.Runtime, Log: a.cfg.Log})
+	a.families = dualstack.New(a.cfg.Kind, a.cfg.Log)
+	a.suspects = suspect.New(suspect.Config{Marked: a.marked(), IPv6: a.dialsIPv6(), Reset: a.sockets.reset, Log: a.cfg.Log})
 	a.wireLoopback()
-	a.deadPorts = deadport.New(cfg.Log)
-	a.tunnels = hubtunnel.New(hubtunnel.Config{
-		Identity: a.identity.Current, Verifier: a.identity.Verifier, State: state, Capacity: int(a.envoy.Limits.Connections),
-		NoSourceLimit: cfg.NoSourceLimit, Log: cfg.Log,
-	})
+	a.deadPorts = deadport.New(a.cfg.Log)
+	a.tunnels = a.newTunnels(state)
 	a.wireExternal(state)
-	updateIPv6, captured := wireIPv6(cfg)
+	updateIPv6, captured := wireIPv6(a.cfg)
 	link := &transport.Uplink{Dial: a.identity.Dial, Leaf: a.identity.Leaf}
-	a.xds = xdsproxy.New(xdsproxy.Config{
-		Kind: cfg.Kind, StateDir: cfg.StateDir, Identity: a.identity, Envoy: a.envoy, Suspects: a.suspects, Secrets: a.wireSecrets(state), Log: cfg.Log,
-		PortOffset: cfg.PortOffset, Demand: a.wireLoader(), Names: cfg.Names, Subscribers: []func(xds.State){updateIPv6, a.updateExternal, a.application.SetBundles, a.telemetry.Apply},
-		DeadPorts: a.deadPorts, Direct: direct.New(cfg.Instance, a.suspects), Uplink: link, Families: a.families, Tunnels: a.tunnels,
-		Upstreams: upstreamlimit.New(a.envoy.Spare, a.envoy.Memory), SecretAPI: a.secretAPI(), Marked: marked,
-	})
+	a.xds = a.newXDS(state, link, updateIPv6)
 	a.wireRevocation()
-	a.health = health.New(health.Config{
-		Kind: cfg.Kind, Probe: cfg.Probe, Kubelet: cfg.Kubelet != "", Envoy: a.envoy.Admin, XDS: a.xds, Loads: a.loader, InUse: a.application.InUse, Log: cfg.Log,
-		Captured: captured, IPv6: a.families, Tunnels: a.tunnels,
-	})
-	inspector := envoy.Inspector{Admin: a.envoy.Admin, Levels: loglevel.From(cfg.Log)}
-	a.reporter = health.Reporter{
-		Monitor: a.health, Uplink: link, Inspect: inspector.Serve,
-		OnAck: func(ack *workloadpb.HealthAck) {
-			a.identity.Order(ack)
-			a.tunnels.Order(ack)
-			a.xds.ConfirmMoved(ack.GetMovedBatch())
-		},
-		Shared: []health.Stream{a.telemetry.SendMetrics, a.telemetry.SendSignals, a.telemetry.Tap},
-	}
-	if a.secrets != nil {
-		a.reporter.Shared = append(a.reporter.Shared, a.secrets.Report)
-	}
-	a.kubelet = health.KubeletServer{Address: cfg.Kubelet, Probes: cfg.Probes, Ready: a.health.Ready, Serving: a.health.Serving, Log: cfg.Log}
-	a.metrics = &telemetry.MetricsServer{
-		Address: cfg.Metrics, Application: cfg.Application, Envoy: a.envoy.Admin, Traffic: a.telemetry.Families, Log: cfg.Log,
-		Started: time.Now(), Connected: a.xds.Connected, Expiry: a.identity.Expiry, Configured: a.xds.PublishedAt, Suspects: a.suspects.Suspects,
-		Loads: a.loader.Stats, Ready: a.health.Serving,
-	}
+	a.health = a.newHealth(captured)
+	a.reporter = a.newReporter(link)
+	a.kubelet = a.newKubelet()
+	a.metrics = a.newMetrics()
 	return nil
 }
 

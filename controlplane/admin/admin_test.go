@@ -35,25 +35,26 @@ import (
 type lab struct {
 	store    *etcd.Store
 	snapshot atomic.Pointer[world.Snapshot]
-	workload fakeWorkloads
+	workload fakeProxies
 	config   adminrpc.ConfigClient
 	mesh     adminrpc.MeshClient
 	conn     *grpc.ClientConn
 }
 
-type fakeWorkloads struct {
+type fakeProxies struct {
 	mu     sync.Mutex // guards minted
 	minted []string
+	list   []*adminpb.Proxy
 }
 
-func (f *fakeWorkloads) MintToken(proxy mesh.ProxyID, account string) ([]byte, error) {
+func (f *fakeProxies) MintToken(proxy mesh.ProxyID, account string) ([]byte, error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	f.minted = append(f.minted, proxy.String()+" "+account)
 	return []byte("token"), nil
 }
 
-func (f *fakeWorkloads) last() string {
+func (f *fakeProxies) last() string {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	return f.minted[len(f.minted)-1]
@@ -92,7 +93,7 @@ func newLab(t *testing.T) *lab {
 		t.Fatal(err)
 	}
 	federated := world.Folded{}.Apply(mesh.SetTrust{Trust: member("shop").Trust})
-	s := New(Config{Registry: l.store, Snapshot: l.snapshot.Load, Folded: func() world.Folded { return federated }, Workloads: &l.workload, WorkloadSocket: "/run/w.sock"})
+	s := New(Config{Registry: l.store, State: fakeState{l.snapshot.Load, federated}, Proxies: &l.workload, WorkloadSocket: "/run/w.sock"})
 	ctx, cancel := context.WithCancel(t.Context())
 	ended := make(chan error)
 	go func() { ended <- s.Serve(ctx, listener) }()
@@ -405,9 +406,9 @@ func TestExport(t *testing.T) {
 	if err := export(func(r *adminpb.ExportServiceRequest) { r.Unexport, r.To = true, []string{"south"} }); hint.CodeOf(err) != "not_exported" {
 		t.Errorf("unexport from a cluster that has no export: %v", err)
 	}
-	reckoned := &meshServer{config: Config{Registry: l.store, Snapshot: l.snapshot.Load, Reckon: func(name mesh.ServiceName) []mesh.Finding {
+	reckoned := &meshServer{config: Config{Registry: l.store, State: fakeState{snapshot: l.snapshot.Load}, Peers: fakePeers{reckon: func(name mesh.ServiceName) []mesh.Finding {
 		return []mesh.Finding{{Code: mesh.CodeExportReduced, Object: "Service " + name.String()}}
-	}}}
+	}}}}
 	now, err := reckoned.ExportService(ctx, &adminpb.ExportServiceRequest{Namespace: "shop", Name: "ratings"})
 	if f := now.GetFindings(); err != nil || len(f) != 1 || f[0].GetCode() != mesh.CodeExportReduced || f[0].GetObject() != "Service shop/ratings" {
 		t.Errorf("reckoned: %v, %v; want what Reckon says", now, err)

@@ -14,6 +14,7 @@ import (
 
 	"isthmus.dev/isthmus/api/adminpb"
 	"isthmus.dev/isthmus/config"
+	"isthmus.dev/isthmus/controlplane/platform"
 	"isthmus.dev/isthmus/controlplane/world"
 	"isthmus.dev/isthmus/internal/hint"
 	"isthmus.dev/isthmus/mesh"
@@ -21,11 +22,11 @@ import (
 
 // counting is a registry in memory that counts what is read of it.
 type counting struct {
-	Registry // what apply has no business with
-	objects  map[mesh.ObjectName]config.Stored
-	version  int64
-	calls    int
-	read     int // objects
+	platform.Registry // what apply has no business with
+	objects           map[mesh.ObjectName]config.Stored
+	version           int64
+	calls             int
+	read              int // objects
 }
 
 func (c *counting) Read(_ context.Context, names ...mesh.ObjectName) (out []config.Stored, err error) {
@@ -64,7 +65,7 @@ func filled(n int) (*counting, *objects) {
 		updates = append(updates, mesh.SetObject{Name: name, Value: value})
 	}
 	state := world.Folded{}.Apply(updates...)
-	return c, &objects{config: Config{Registry: c, Snapshot: state.Snapshot, Folded: func() world.Folded { return state }}}
+	return c, &objects{config: Config{Registry: c, State: fakeState{state.Snapshot, state}}}
 }
 
 // one applies a Service and the export of another one that is there; the port makes it a change.

@@ -18,16 +18,16 @@ import (
 // trustServer serves adminrpc.Trust.
 type trustServer struct {
 	adminrpc.UnsafeTrustServer
-	Trust
+	*ScheduledTrust
 	config Config
 }
 
 // Audit shows what was done to the trust of the federation. When it is asked to verify the log it also has an item for
 // every run of entries that are missing.
 func (s *trustServer) Audit(_ context.Context, request *adminpb.AuditRequest) (*adminpb.AuditResponse, error) {
-	log := s.config.Audit
+	log := s.config.Peers.Audit()
 	if request.GetOwn() {
-		log = s.config.OwnAudit
+		log = s.config.Peers.OwnAudit()
 	}
 	if log == nil {
 		return nil, status.Error(codes.Unimplemented, "this control plane has no audit log")

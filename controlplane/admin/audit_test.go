@@ -32,7 +32,7 @@ func TestAudit(t *testing.T) {
 	if _, err := log.Restored(t.Context(), audit.Head{Seq: 3, Hash: [32]byte{1}}, audit.Entry{Actor: "west", Object: "west"}); err != nil {
 		t.Fatal(err)
 	}
-	server := &trustServer{config: Config{Audit: log}}
+	server := &trustServer{config: Config{Peers: fakePeers{log: log}}}
 	for _, tt := range []struct {
 		why     string
 		request *adminpb.AuditRequest

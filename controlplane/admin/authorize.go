@@ -11,10 +11,10 @@ import (
 
 // Authorize says whether a workload of this cluster lets a caller in. It reads, and changes nothing.
 func (s *meshServer) Authorize(ctx context.Context, r *adminpb.AuthorizeRequest) (*adminpb.AuthorizeResponse, error) {
-	if s.config.Folded == nil || s.config.Plan == nil {
+	if s.config.Proxies == nil {
 		return s.UnimplementedMeshServer.Authorize(ctx, r)
 	}
-	snapshot := s.config.Folded().Snapshot()
+	snapshot := s.config.State.Folded().Snapshot()
 	address, _ := netip.ParseAddr(r.GetAddress())
 	claims, err := claimsOf(r.GetClaims())
 	if err != nil {
@@ -28,7 +28,7 @@ func (s *meshServer) Authorize(ctx context.Context, r *adminpb.AuthorizeRequest)
 	for _, h := range r.GetHeaders() {
 		check.Headers = append(check.Headers, explain.Header{Name: h.GetName(), Value: h.GetValue()})
 	}
-	ruled, err := explain.MayCall(explain.Mesh{Snapshot: snapshot, Plan: s.config.Plan().Step(snapshot)}, check)
+	ruled, err := explain.MayCall(explain.Mesh{Snapshot: snapshot, Plan: s.config.Proxies.Plan().Step(snapshot)}, check)
 	if err != nil {
 		return nil, asStatus(err)
 	}

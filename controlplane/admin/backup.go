@@ -39,7 +39,7 @@ func (s *backupServer) BackupCluster(_ *adminpb.BackupClusterRequest, stream grp
 		return fmt.Errorf("back up the cluster: %w", err)
 	}
 	archive.Created, archive.Version = time.Now().UTC().Truncate(time.Second), version.String()
-	if t := s.config.Snapshot().Trust; t != nil {
+	if t := s.config.State.Snapshot().Trust; t != nil {
 		self, _ := t.Member(t.Self)
 		archive.Cluster, archive.Federation, archive.Members = string(t.Self), string(t.Federation), len(t.Members)
 		archive.Authority = self != nil && self.Authority

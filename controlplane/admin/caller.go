@@ -20,15 +20,6 @@ import (
 	"isthmus.dev/isthmus/mesh"
 )
 
-// Access says how privileged RPCs ([adminrpc.Privileged]) are authorized when they arrive by a forwarded port. Clients
-// of the Unix socket are authorized by its mode.
-type Access struct {
-	// Review verifies a token of the admin ServiceAccount and returns its credential ID. Nil accepts no token.
-	Review func(ctx context.Context, token string) (credential string, err error)
-	// Required denies privileged RPCs without a valid token.
-	Required bool
-}
-
 // identifyCallers returns the server options that authorize privileged RPCs and attach their [audit.User].
 func (c *Config) identifyCallers() []grpc.ServerOption {
 	return []grpc.ServerOption{
@@ -43,7 +34,7 @@ func (c *Config) identifyCallers() []grpc.ServerOption {
 				err = checkCreator(ctx, response)
 			}
 			if origin := originOf(ctx); origin != nil && err == nil {
-				origin.localize(response)
+				localize(origin, response)
 			}
 			return response, err
 		}),

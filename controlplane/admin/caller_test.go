@@ -14,6 +14,7 @@ import (
 	"isthmus.dev/isthmus/api/adminpb"
 	"isthmus.dev/isthmus/api/rpc/adminrpc"
 	"isthmus.dev/isthmus/api/rpc/rpcerror"
+	"isthmus.dev/isthmus/controlplane/platform"
 	"isthmus.dev/isthmus/federation/audit"
 	"isthmus.dev/isthmus/internal/hint"
 	"isthmus.dev/isthmus/internal/netlisten"
@@ -66,7 +67,7 @@ func TestPrivilegedCallers(t *testing.T) {
 			}
 			f, served := evictions{by: make(chan audit.User, 1)}, make(chan error)
 			go func() {
-				served <- New(Config{Federation: f, Access: Access{review, tt.required}}).Serve(t.Context(), l)
+				served <- New(Config{Federation: f, Access: platform.Access{review, tt.required}}).Serve(t.Context(), l)
 			}()
 			t.Cleanup(func() { <-served })
 			options := append(rpcerror.ClientOptions(), grpc.WithTransportCredentials(insecure.NewCredentials()),

@@ -12,6 +12,7 @@ import (
 	"isthmus.dev/isthmus/api/adminpb"
 	"isthmus.dev/isthmus/api/rpc/adminrpc"
 	"isthmus.dev/isthmus/config"
+	"isthmus.dev/isthmus/controlplane/proxies"
 	"isthmus.dev/isthmus/controlplane/telemetry"
 	"isthmus.dev/isthmus/controlplane/world"
 	"isthmus.dev/isthmus/internal/hint"
@@ -25,24 +26,24 @@ func (s *meshServer) Check(ctx context.Context, request *adminpb.CheckRequest) (
 	if request.GetAtUnixMs() != 0 {
 		return s.checkPast(ctx, request)
 	}
-	snapshot := s.config.Snapshot()
+	snapshot := s.config.State.Snapshot()
 	slow := s.slowChecks(ctx, request.GetRecent())
 	var proxies []*adminpb.Proxy
 	out := []health.Check{slow.registry, checkState(snapshot), checkMembership(snapshot), s.checkPeers(ctx, &moment{snapshot: snapshot}),
 		checkServices(snapshot, time.Now())}
 	if s.config.Proxies != nil {
 		// A gateway's entry is in the registry alone; where that cannot be read, the state knows the workloads.
-		proxies = withAbsent(snapshot, s.config.Proxies())
+		proxies = withAbsent(snapshot, s.config.Proxies.Proxies())
 		out = append(out, checkProxies(expectedProxies(snapshot, slow.proxies), proxies))
 		out = append(out, checkRejected(snapshot)...)
-		out = append(out, checkVersions(version.String(), s.config.Proxies())...)
+		out = append(out, checkVersions(version.String(), s.config.Proxies.Proxies())...)
 	}
 	var calls telemetry.Window
-	if s.config.Proxies != nil && s.config.Traffic != nil && snapshot.Trust != nil {
+	if s.config.Proxies != nil && s.config.Telemetry.Traffic != nil && snapshot.Trust != nil {
 		now := time.Now()
-		out = append(out, checkTraffic(s.config.Proxies(), now, s.config.Traffic.Window(now, 0).Heard[snapshot.Trust.Self]))
-		calls = s.config.Traffic.Window(now, callsWindow)
-		out = slices.Concat(out, checkCalls(calls), checkGatewayPods(calls), checkDenials(s.config.Traffic.Window(now, usualWindow)))
+		out = append(out, checkTraffic(s.config.Proxies.Proxies(), now, s.config.Telemetry.Traffic.Window(now, 0).Heard[snapshot.Trust.Self]))
+		calls = s.config.Telemetry.Traffic.Window(now, callsWindow)
+		out = slices.Concat(out, checkCalls(calls), checkGatewayPods(calls), checkDenials(s.config.Telemetry.Traffic.Window(now, usualWindow)))
 	}
 	response := &adminpb.CheckResponse{Checks: adminrpc.Checks(out)}
 	for _, c := range slow.others {
@@ -56,7 +57,7 @@ func (s *meshServer) Check(ctx context.Context, request *adminpb.CheckRequest) (
 	}
 	markConsequences(response.Checks, snapshot, time.Now(), calls)
 	if request.GetProblems() {
-		response.Problems = s.problems(ctx, &moment{snapshot: snapshot, traffic: s.config.Traffic}, response.Checks, proxies)
+		response.Problems = s.problems(ctx, &moment{snapshot: snapshot, traffic: s.config.Telemetry.Traffic}, response.Checks, proxies)
 	}
 	return response, nil
 }
@@ -156,13 +157,6 @@ func checkServices(snapshot *world.Snapshot, now time.Time) health.Check {
 		Hint: "'isthmus events' shows when this began, and 'isthmus service list' shows where the endpoints are"}
 }
 
-// Synced tells whether a proxy has taken everything that there is for it.
-func Synced(p *adminpb.Proxy) bool {
-	return !slices.ContainsFunc([]*adminpb.ProxyType{p.GetClusters(), p.GetListeners(), p.GetRoutes(), p.GetEndpoints(), p.GetSecrets()}, func(t *adminpb.ProxyType) bool {
-		return t != nil && !t.GetSynced()
-	})
-}
-
 // expectedProxies returns how many proxies should be connected, given the number of WorkloadEntries. None can connect before the
 // cluster has joined a federation.
 func expectedProxies(snapshot *world.Snapshot, entries int) int {
@@ -197,17 +191,17 @@ func withAbsent(snapshot *world.Snapshot, proxies []*adminpb.Proxy) []*adminpb.P
 
 // checkProxies looks at what proxies have taken. When none of the registered ones is connected, it is not them who are
 // away.
-func checkProxies(registered int, proxies []*adminpb.Proxy) health.Check {
+func checkProxies(registered int, all []*adminpb.Proxy) health.Check {
 	var refused, behind []string
 	connected := 0
-	for _, p := range proxies {
+	for _, p := range all {
 		if p.GetConnected() {
 			connected++
 		}
 		switch {
 		case p.GetNack() != "":
 			refused = append(refused, p.GetInstance())
-		case !p.GetConnected() || !Synced(p):
+		case !p.GetConnected() || !proxies.Synced(p):
 			behind = append(behind, p.GetInstance())
 		}
 	}
@@ -222,5 +216,5 @@ func checkProxies(registered int, proxies []*adminpb.Proxy) health.Check {
 	case len(behind) > 0:
 		return health.Check{ID: "proxies", Status: health.Warn, Message: "proxies are not synced: " + hint.Several(behind, 10), Hint: "'isthmus proxy status' shows which resources are stale"}
 	}
-	return health.Check{ID: "proxies", Status: health.OK, Message: fmt.Sprintf("%d synced", len(proxies))}
+	return health.Check{ID: "proxies", Status: health.OK, Message: fmt.Sprintf("%d synced", len(all))}
 }

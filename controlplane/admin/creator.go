@@ -41,10 +41,10 @@ func issue(ctx context.Context, book *observer.Book, r observer.Request) (*x509.
 // descend from them. It returns how many there were.
 func (c *Config) revoke(admins *observer.Book, name string) (int, error) {
 	revoked, err := admins.Revoke(name)
-	if err != nil || c.Observers == nil {
+	if err != nil || c.Telemetry.Observers == nil {
 		return revoked, err
 	}
-	observers, err := c.Observers.Book()
+	observers, err := c.Telemetry.Observers.Book()
 	if err != nil {
 		return revoked, hint.Wrap(err, revokeObservers)
 	}

@@ -27,11 +27,11 @@ func changed(read []config.Object, have map[mesh.ObjectName]config.Stored, chang
 
 // drained returns findings for the open connections that setting and deleting objects closes.
 func (s *objects) drained(set []config.Object, gone ...mesh.ObjectName) []mesh.Finding {
-	if s.config.Folded == nil || s.config.Plan == nil || len(set)+len(gone) == 0 {
+	if s.config.Proxies == nil || len(set)+len(gone) == 0 {
 		return nil
 	}
-	state := s.config.Folded()
-	before := s.config.Plan().Step(state.Snapshot())
+	state := s.config.State.Folded()
+	before := s.config.Proxies.Plan().Step(state.Snapshot())
 	after := before.Step(analyze.Applied(state, set, gone...).Snapshot())
 	findings := disruption.Forecast(before, after).Findings()
 	if len(set)+len(gone) > 1 { // the objects take effect together, so no single one is the cause

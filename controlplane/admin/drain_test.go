@@ -7,19 +7,16 @@ import (
 
 	"isthmus.dev/isthmus/api/adminpb"
 	"isthmus.dev/isthmus/config"
-	"isthmus.dev/isthmus/controlplane/translate"
-	"isthmus.dev/isthmus/controlplane/translate/build"
-	"isthmus.dev/isthmus/controlplane/world"
 	"isthmus.dev/isthmus/mesh"
 )
 
 func TestApplyWarnsOfConnectionsThatClose(t *testing.T) {
 	registry, s := filled(1)
-	state := s.config.Folded().Apply(mesh.SetWorkload{Workload: &mesh.Workload{
+	state := s.config.State.Folded().Apply(mesh.SetWorkload{Workload: &mesh.Workload{
 		Name: mesh.WorkloadName{Namespace: "shop", Name: "a-1"}, Labels: map[string]string{"app": "a"}, ServiceAccount: "a", Address: netip.MustParseAddr("10.0.0.1"),
 	}})
-	s.config.Folded = func() world.Folded { return state }
-	s.config.Plan = func() build.Plan { return build.New(translate.Options{}) }
+	s.config.State = fakeState{s.config.State.Snapshot, state}
+	s.config.Proxies = &fakeProxies{}
 	closes := func(name, port string, dryRun bool) (out []string) {
 		t.Helper()
 		policy := "{apiVersion: security.istio.io/v1, kind: AuthorizationPolicy, metadata: {name: " + name + ", namespace: shop}, " +

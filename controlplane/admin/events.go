@@ -15,7 +15,7 @@ import (
 
 // Events tells what has happened, and with watch what happens.
 func (s *meshServer) Events(r *adminpb.EventsRequest, stream grpc.ServerStreamingServer[adminpb.Event]) error {
-	ring := s.config.Events
+	ring := s.config.Telemetry.Events
 	switch {
 	case ring == nil:
 		return status.Error(codes.Unimplemented, "this control plane does not record events")

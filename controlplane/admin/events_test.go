@@ -37,7 +37,7 @@ func TestEvents(t *testing.T) {
 	lost.Type, lost.Reason = event.Warning, event.Lost
 	ring.Add(time.Now().Add(-time.Hour), about("Service", "shop", "web"), lost)
 	ring.Add(time.Now(), about("Service", "hr", "payroll"))
-	s := &meshServer{config: Config{Events: ring}}
+	s := &meshServer{config: Config{Telemetry: Telemetry{Events: ring}}}
 	for _, test := range []struct {
 		why     string
 		request *adminpb.EventsRequest
@@ -70,7 +70,7 @@ func TestEventsWatch(t *testing.T) {
 	ctx, cancel := context.WithCancel(t.Context())
 	defer cancel()
 	var got []string
-	err := (&meshServer{config: Config{Events: ring}}).Events(&adminpb.EventsRequest{Watch: true}, &heard{ctx: ctx, take: func(e *adminpb.Event) {
+	err := (&meshServer{config: Config{Telemetry: Telemetry{Events: ring}}}).Events(&adminpb.EventsRequest{Watch: true}, &heard{ctx: ctx, take: func(e *adminpb.Event) {
 		if got = append(got, fmt.Sprint(e.GetObject(), " ", e.GetCount())); len(got) == 3 {
 			cancel()
 			return
@@ -90,7 +90,7 @@ func TestManyEvents(t *testing.T) {
 		ring.Add(time.Now(), event.Event{Reason: event.Applied, Object: mesh.ObjectName{Kind: "Service", Namespace: "shop", Name: strconv.Itoa(i)}, Message: long})
 	}
 	events, bytes, last := 0, 0, ""
-	s := &meshServer{config: Config{Events: ring}}
+	s := &meshServer{config: Config{Telemetry: Telemetry{Events: ring}}}
 	err := s.Events(&adminpb.EventsRequest{}, &heard{ctx: t.Context(), take: func(e *adminpb.Event) {
 		events, bytes, last = events+1, bytes+proto.Size(e), e.GetObject()
 	}})

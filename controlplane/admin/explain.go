@@ -18,7 +18,7 @@ import (
 
 // Explain says what becomes of a call, now or after changes, or what became of it. It reads, and changes nothing.
 func (s *meshServer) Explain(ctx context.Context, request *adminpb.ExplainRequest) (*adminpb.ExplainResponse, error) {
-	if s.config.Folded == nil || s.config.Plan == nil {
+	if s.config.Proxies == nil {
 		return s.UnimplementedMeshServer.Explain(ctx, request)
 	}
 	m, err := s.config.moment(request)
@@ -32,7 +32,7 @@ func (s *meshServer) Explain(ctx context.Context, request *adminpb.ExplainReques
 	case len(request.GetChanges()) > 0:
 		err = hint.Wrap(hint.Code(status.Error(codes.InvalidArgument, "hypothetical changes cannot be applied to a past time"), explain.CodeGrammar), "omit either the past time or the hypothetical changes")
 	default:
-		after = explain.Mesh{Snapshot: m.snapshot, Plan: s.config.Plan().Step(m.snapshot)}
+		after = explain.Mesh{Snapshot: m.snapshot, Plan: s.config.Proxies.Plan().Step(m.snapshot)}
 	}
 	if err != nil {
 		return nil, err
@@ -62,7 +62,7 @@ func (s *meshServer) Explain(ctx context.Context, request *adminpb.ExplainReques
 
 // changed is the mesh as it is, and as it would be.
 func (s *meshServer) changed(ctx context.Context, wire []*adminpb.ExplainChange, namespace string) (before, after explain.Mesh, err error) {
-	state, plan := s.config.Folded(), s.config.Plan()
+	state, plan := s.config.State.Folded(), s.config.Proxies.Plan()
 	changes, err := changesOf(wire)
 	if err != nil {
 		return before, after, asStatus(err)

@@ -11,8 +11,7 @@ import (
 	"isthmus.dev/isthmus/api/adminpb"
 	"isthmus.dev/isthmus/api/rpc/adminrpc"
 	"isthmus.dev/isthmus/config"
-	"isthmus.dev/isthmus/controlplane/translate"
-	"isthmus.dev/isthmus/controlplane/translate/build"
+	"isthmus.dev/isthmus/controlplane/platform"
 	"isthmus.dev/isthmus/controlplane/world"
 	"isthmus.dev/isthmus/internal/hint"
 	"isthmus.dev/isthmus/mesh"
@@ -20,7 +19,7 @@ import (
 
 // rules is a registry of one object, and of nothing that can be written.
 type rules struct {
-	Registry
+	platform.Registry
 	object config.Stored
 }
 
@@ -70,10 +69,8 @@ func explainer(t *testing.T, state world.Folded) adminrpc.MeshServer {
 	name := mesh.ObjectName{Kind: config.KindVirtualService, Namespace: "shop", Name: "ratings"}
 	return &meshServer{config: Config{
 		Registry: rules{object: config.Stored{Name: name, JSON: []byte(split)}},
-		Snapshot: state.Snapshot,
-		Folded:   func() world.Folded { return state },
-		// The plan is a little behind, as a server's may be.
-		Plan: func() build.Plan { return build.New(translate.Options{}) },
+		State:    fakeState{state.Snapshot, state},
+		Proxies:  &fakeProxies{},
 	}}
 }
 

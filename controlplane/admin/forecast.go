@@ -17,7 +17,7 @@ import (
 
 // Forecast says where the calls of now would go after changes. It reads, and changes nothing.
 func (s *meshServer) Forecast(ctx context.Context, r *adminpb.ForecastRequest) (*adminpb.ForecastResponse, error) {
-	if s.config.Folded == nil || s.config.Plan == nil {
+	if s.config.Proxies == nil {
 		return s.UnimplementedMeshServer.Forecast(ctx, r)
 	}
 	window, err := s.window(r.GetWindowMs())
@@ -35,7 +35,7 @@ func (s *meshServer) Forecast(ctx context.Context, r *adminpb.ForecastRequest) (
 		return nil, hint.Code(status.Error(codes.FailedPrecondition, "this cluster has not joined a federation"), explain.CodeAlone)
 	}
 	apart, now := s.look(ctx, &moment{}), time.Now()
-	seen := stat.Seen{Now: now, Window: s.config.Traffic.Window(now, window), Apart: apart}
+	seen := stat.Seen{Now: now, Window: s.config.Telemetry.Traffic.Window(now, window), Apart: apart}
 	f := forecast.Of(before, after, seen.Window)
 	answers := answered(seen)
 	out := &adminpb.ForecastResponse{Rest: uint32(f.Rest)}

@@ -28,7 +28,7 @@ func (s *meshServer) trafficOver(ctx context.Context, r interface {
 	GetWindowMs() int64
 	GetAtUnixMs() int64
 }) (time.Duration, *moment, error) {
-	queries, _ := s.config.Queries.(*telemetry.Queries)
+	queries, _ := s.config.Telemetry.Queries.(*telemetry.Queries)
 	long := queries != nil && queries.Older != nil && r.GetAtUnixMs() == 0
 	window, err := s.window(r.GetWindowMs())
 	if ms := r.GetWindowMs(); long && ms > longestWindow.Milliseconds() && ms <= longestHistory.Milliseconds() {

@@ -56,14 +56,14 @@ func (s *meshServer) InspectProxy(r *adminpb.InspectProxyRequest, stream grpc.Se
 // proxy finds a proxy of this cluster by its name.
 func (s *meshServer) proxy(name mesh.WorkloadName) (mesh.ProxyID, error) {
 	var known []string
-	for _, p := range s.config.Proxies() {
+	for _, p := range s.config.Proxies.Proxies() {
 		if p.GetInstance() == name.String() {
 			return mesh.ProxyID{Kind: mesh.ProxyKind(p.GetKind()), Namespace: name.Namespace, Instance: name.Name}, nil
 		}
 		namespace, instance, _ := strings.Cut(p.GetInstance(), "/")
 		known = append(known, instance+"."+namespace)
 	}
-	if w := s.config.Snapshot().Workloads.At(name); w != nil { // one that this control plane has never seen
+	if w := s.config.State.Snapshot().Workloads.At(name); w != nil { // one that this control plane has never seen
 		return mesh.ProxyID{Kind: w.Kind(), Namespace: name.Namespace, Instance: name.Name}, nil
 	}
 	asked := name.Name + "." + name.Namespace

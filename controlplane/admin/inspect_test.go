@@ -37,9 +37,9 @@ func inspecting(t *testing.T, inspect Inspect) adminrpc.MeshClient {
 	if err != nil {
 		t.Fatal(err)
 	}
-	s := New(Config{Snapshot: func() *world.Snapshot { return snapshot }, Inspect: inspect, Proxies: func() []*adminpb.Proxy {
-		return []*adminpb.Proxy{{Instance: "isthmus-system/gateway", Kind: "gateway"}, {Instance: "shop/reviews-v1-1", Kind: "sidecar"}, {Instance: "shop/reviews-v1-2", Kind: "sidecar"}}
-	}})
+	s := New(Config{State: showing(snapshot), Inspect: inspect, Proxies: &fakeProxies{list: []*adminpb.Proxy{
+		{Instance: "isthmus-system/gateway", Kind: "gateway"}, {Instance: "shop/reviews-v1-1", Kind: "sidecar"}, {Instance: "shop/reviews-v1-2", Kind: "sidecar"},
+	}}})
 	ctx, cancel := context.WithCancel(t.Context())
 	ended := make(chan error)
 	go func() { ended <- s.Serve(ctx, listener) }()

@@ -33,21 +33,21 @@ type dated interface{ GetAtUnixMs() int64 }
 // moment is what a question is about.
 func (c *Config) moment(about dated) (*moment, error) {
 	if about.GetAtUnixMs() == 0 {
-		return &moment{snapshot: c.Snapshot(), traffic: c.Traffic}, nil
+		return &moment{snapshot: c.State.Snapshot(), traffic: c.Telemetry.Traffic}, nil
 	}
 	at, now := time.UnixMilli(about.GetAtUnixMs()), time.Now()
 	switch {
-	case c.Past == nil:
+	case c.Telemetry.Past == nil:
 		return nil, status.Error(codes.Unimplemented, "this control plane keeps no history")
 	case at.After(now.Add(history.Finest)):
 		return nil, hint.Wrap(hint.Code(status.Errorf(codes.InvalidArgument, "%s is in the future", at.UTC().Format(time.RFC3339)), "usage"), "the control plane's current time is "+now.UTC().Format(time.RFC3339))
 	}
-	then, err := c.Past.At(at)
+	then, err := c.Telemetry.Past.At(at)
 	if err != nil {
 		return nil, hint.Wrap(hint.Code(status.Error(codes.OutOfRange, err.Error()), hint.CodeOf(err)), hint.Of(err))
 	}
 	m := &moment{snapshot: then.Snapshot, then: then, at: at}
-	if c.Traffic != nil {
+	if c.Telemetry.Traffic != nil {
 		answered := map[mesh.ClusterName]bool{selfOf(then.Snapshot): true}
 		members, err := decoded(then.Clusters, &adminpb.ListClustersResponse{})
 		if err != nil {
@@ -56,7 +56,7 @@ func (c *Config) moment(about dated) (*moment, error) {
 		for _, one := range members.GetClusters() {
 			answered[mesh.ClusterName(one.GetName())] = one.GetState() == string(gossip.Ready)
 		}
-		m.traffic = counted{c.Traffic, answered}
+		m.traffic = counted{c.Telemetry.Traffic, answered}
 	}
 	return m, nil
 }
@@ -112,7 +112,7 @@ func decoded[M proto.Message](encoded []byte, into M) (M, error) {
 }
 
 // ListClusters is the federation's, or what it was.
-func (f federation) ListClusters(ctx context.Context, r *adminpb.ListClustersRequest) (*adminpb.ListClustersResponse, error) {
+func (f federationServer) ListClusters(ctx context.Context, r *adminpb.ListClustersRequest) (*adminpb.ListClustersResponse, error) {
 	m, err := f.config.moment(r)
 	if err != nil || m.then == nil {
 		return ask(ctx, err, r, f.Federation.ListClusters)
@@ -140,7 +140,7 @@ func (s *meshServer) ProxyStatus(_ context.Context, r *adminpb.ProxyStatusReques
 	}
 	response := &adminpb.ProxyStatusResponse{}
 	if s.config.Proxies != nil {
-		response.Proxies = s.config.Proxies()
+		response.Proxies = s.config.Proxies.Proxies()
 	}
 	return response, nil
 }
@@ -155,11 +155,11 @@ func ask[Q, A any](ctx context.Context, err error, question Q, of func(context.C
 
 // Past says which times can be asked about.
 func (s *meshServer) Past(context.Context, *adminpb.PastRequest) (*adminpb.PastResponse, error) {
-	if s.config.Past == nil {
+	if s.config.Telemetry.Past == nil {
 		return nil, status.Error(codes.Unimplemented, "this control plane keeps no history")
 	}
 	now := time.Now()
-	size := s.config.Past.Size(now)
+	size := s.config.Telemetry.Past.Size(now)
 	out := &adminpb.PastResponse{NowUnixMs: now.UnixMilli(), FromUnixMs: now.UnixMilli(), Moments: uint32(size.Moments), Bytes: uint64(size.Bytes), Thinned: size.Thinned}
 	if !size.From.IsZero() {
 		out.FromUnixMs = size.From.UnixMilli()

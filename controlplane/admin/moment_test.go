@@ -8,7 +8,6 @@ import (
 	"isthmus.dev/isthmus/api/adminpb"
 	"isthmus.dev/isthmus/config"
 	"isthmus.dev/isthmus/controlplane/telemetry/history"
-	"isthmus.dev/isthmus/controlplane/world"
 	"isthmus.dev/isthmus/internal/hint"
 	"isthmus.dev/isthmus/internal/immutable"
 	"isthmus.dev/isthmus/mesh"
@@ -25,11 +24,11 @@ func TestMoment(t *testing.T) {
 	if _, err := ask(now); err == nil {
 		t.Error("a control plane that remembers nothing answers about the past")
 	}
-	was := *s.config.Snapshot()
+	was := *s.config.State.Snapshot()
 	var h history.History
 	h.Add(history.Moment{At: now.Add(-time.Minute), Snapshot: &was})
-	s.config.Past = &h
-	s.config.Snapshot = func() *world.Snapshot { return member("shop") }
+	s.config.Telemetry.Past = &h
+	s.config.State = fakeState{showing(member("shop")).snapshot, s.config.State.Folded()}
 	if n, err := ask(now.Add(-time.Second)); err != nil || n != 1 {
 		t.Errorf("there was a service: %d, %v", n, err)
 	}
@@ -54,7 +53,7 @@ func TestRemembered(t *testing.T) {
 	was.Objects = immutable.From(map[mesh.ObjectName]*any{reviews: new(any(&rule.Object{Name: reviews, Source: said})), web: new(any(&mesh.Service{}))})
 	was.Findings = immutable.From(map[mesh.ObjectName]*[]mesh.Finding{name(config.KindVirtualService, "broken"): {{Level: mesh.LevelError}}})
 	h.Add(history.Moment{At: now.Add(-time.Minute), Snapshot: &was})
-	c := Config{Past: h, Snapshot: func() *world.Snapshot { return member("shop") }}
+	c := Config{Telemetry: Telemetry{Past: h}, State: showing(member("shop"))}
 	s, at := objects{config: c}, now.Add(-time.Second).UnixMilli()
 	r, err := s.Get(t.Context(), &adminpb.GetRequest{Kind: "vs", Namespace: "shop", AtUnixMs: at})
 	if err != nil || len(r.GetObjects()) != 1 || string(r.GetObjects()[0].GetJson()) != string(said) || len(r.GetObjects()[0].GetStatus()) == 0 || r.GetRefused() != 1 {

@@ -5,7 +5,6 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
-	"fmt"
 	"slices"
 	"strconv"
 	"strings"
@@ -18,7 +17,6 @@ import (
 	"isthmus.dev/isthmus/api/rpc/adminrpc"
 	"isthmus.dev/isthmus/config"
 	"isthmus.dev/isthmus/controlplane/analyze"
-	"isthmus.dev/isthmus/controlplane/world"
 	"isthmus.dev/isthmus/internal/hint"
 	"isthmus.dev/isthmus/mesh"
 	"isthmus.dev/isthmus/rule"
@@ -66,7 +64,7 @@ func (s *objects) Apply(ctx context.Context, request *adminpb.ApplyRequest) (*ad
 		return nil, err
 	}
 	excuseStored(findings, have)
-	findings = append(findings, analyze.Planned(s.config.state(), read)...)
+	findings = append(findings, analyze.Planned(s.config.State.Folded(), read)...)
 	response := &adminpb.ApplyResponse{Findings: wireFindings(findings)}
 	if config.HasError(findings) {
 		return response, nil
@@ -182,20 +180,6 @@ func outdated(o config.Object, have int64) error {
 	return hint.Wrap(hint.Code(err, "conflict"), "the object was modified; get it again and reapply your change, or remove metadata.resourceVersion to overwrite it")
 }
 
-// granted says why the cluster may not export from a namespace. Outside a
-// federation there is nobody to ask, and nothing is exported anyway.
-func granted(snapshot *world.Snapshot, namespace string) error {
-	if snapshot.Trust == nil {
-		return nil
-	}
-	self, ok := snapshot.Trust.Member(snapshot.Trust.Self)
-	if ok && self.Grants(namespace) {
-		return nil
-	}
-	err := fmt.Errorf("cluster %s is not granted namespace %q", snapshot.Trust.Self, namespace)
-	return hint.Wrapf(hint.Code(err, "not_granted"), "run on the authority cluster: isthmus cluster grant %s %s; or use a namespace that is already granted", snapshot.Trust.Self, namespace)
-}
-
 // Get lists objects, or one.
 func (s *objects) Get(ctx context.Context, request *adminpb.GetRequest) (*adminpb.GetResponse, error) {
 	kind, err := kindNamed(request.GetKind())
@@ -218,7 +202,7 @@ func (s *objects) Get(ctx context.Context, request *adminpb.GetRequest) (*adminp
 	if request.GetAcceptance() {
 		asked = s.config.askRules(ctx)
 	}
-	analyzer := analyze.New(s.config.Snapshot())
+	analyzer := analyze.New(s.config.State.Snapshot())
 	for _, o := range found {
 		if request.GetName() == "" || request.GetName() == o.Name.Name {
 			response.Objects = append(response.Objects, wireObject(analyzer, o, asked))
@@ -289,7 +273,7 @@ func (s *objects) Watch(request *adminpb.WatchRequest, stream adminrpc.Config_Wa
 		if err != nil {
 			return err
 		}
-		analyzer := analyze.New(s.config.Snapshot())
+		analyzer := analyze.New(s.config.State.Snapshot())
 		for _, o := range found {
 			if err := stream.Send(&adminpb.WatchEvent{Type: adminpb.WatchEvent_PUT, Object: wireObject(analyzer, o, nil), Revision: revision}); err != nil {
 				return err
@@ -301,7 +285,7 @@ func (s *objects) Watch(request *adminpb.WatchRequest, stream adminrpc.Config_Wa
 		return err
 	}
 	err = s.config.Registry.Watch(stream.Context(), query, after, func(e config.Event) error {
-		event := &adminpb.WatchEvent{Type: adminpb.WatchEvent_PUT, Object: wireObject(analyze.New(s.config.Snapshot()), e.Stored, nil), Revision: e.Version}
+		event := &adminpb.WatchEvent{Type: adminpb.WatchEvent_PUT, Object: wireObject(analyze.New(s.config.State.Snapshot()), e.Stored, nil), Revision: e.Version}
 		if e.Deleted {
 			event.Type = adminpb.WatchEvent_DELETE
 		}
@@ -324,7 +308,7 @@ func (s *objects) Delete(ctx context.Context, request *adminpb.DeleteRequest) (*
 	if v := request.GetVersion(); v != 0 {
 		expect = v
 	}
-	found := append(analyze.Planned(s.config.state(), nil, name), s.drained(nil, name)...)
+	found := append(analyze.Planned(s.config.State.Folded(), nil, name), s.drained(nil, name)...)
 	if err := s.config.Registry.Delete(ctx, name, expect); errors.Is(err, config.ErrNotFound) {
 		return nil, missing(name)
 	} else if err != nil {

@@ -11,23 +11,16 @@ import (
 
 	"isthmus.dev/isthmus/api/adminpb"
 	"isthmus.dev/isthmus/api/rpc/adminrpc"
+	"isthmus.dev/isthmus/controlplane/telemetry/observability"
 	"isthmus.dev/isthmus/internal/hint"
 	"isthmus.dev/isthmus/trust/observer"
 	"isthmus.dev/isthmus/trust/store"
 )
 
-// Observers are the programs elsewhere that may read this control plane's telemetry.
-type Observers struct {
-	// Book has their credentials; it is opened when somebody first needs it.
-	Book func() (*observer.Book, error)
-	// Address is HOST:PORT where they ask; "": nowhere.
-	Address string
-}
-
 // observerServer gives and takes back their credentials.
 type observerServer struct {
 	adminrpc.UnimplementedObserversServer
-	observers *Observers
+	observers *observability.Observers
 }
 
 // IssueCredential certifies a key.

@@ -76,10 +76,10 @@ func (s *meshServer) listAt(m *moment) *problems.List {
 
 // reported returns the failures that other clusters report. They cover only the last minute.
 func (s *meshServer) reported(m *moment, window time.Duration, now time.Time) []observe.Row {
-	if s.config.Failures == nil || m.then != nil || window != usualWindow {
+	if s.config.Telemetry.Failures == nil || m.then != nil || window != usualWindow {
 		return nil
 	}
-	return s.config.Failures.Current(now)
+	return s.config.Telemetry.Failures.Current(now)
 }
 
 // ingressStats returns the last minute's requests to this cluster's ingress and egress gateways.

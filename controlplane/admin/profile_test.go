@@ -15,6 +15,7 @@ import (
 
 	"isthmus.dev/isthmus/api/rpc/adminrpc"
 	"isthmus.dev/isthmus/api/rpc/rpcerror"
+	"isthmus.dev/isthmus/controlplane/platform"
 	"isthmus.dev/isthmus/internal/hint"
 	"isthmus.dev/isthmus/trust/observer"
 )
@@ -39,7 +40,7 @@ func (c credentialConn) Credential() (observer.Credential, error) { return c.cre
 func (credentialConn) Revoking() func()                           { return func() {} }
 
 func TestProfilesRequireTheAdminPermission(t *testing.T) {
-	access := Access{Required: true, Review: func(_ context.Context, token string) (string, error) {
+	access := platform.Access{Required: true, Review: func(_ context.Context, token string) (string, error) {
 		if token != "valid" {
 			return "", errors.New("invalid token")
 		}

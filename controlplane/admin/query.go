@@ -36,7 +36,7 @@ const (
 
 // Query evaluates one expression at a time.
 func (s *meshServer) Query(ctx context.Context, r *adminpb.QueryRequest) (*adminpb.QueryResponse, error) {
-	if s.config.Queries == nil {
+	if s.config.Telemetry.Queries == nil {
 		return nil, status.Error(codes.Unimplemented, "this control plane does not store metrics")
 	}
 	now := time.Now()
@@ -54,9 +54,9 @@ func (s *meshServer) Query(ctx context.Context, r *adminpb.QueryRequest) (*admin
 	}
 	var result *promql.Result
 	if span == 0 {
-		result, err = s.config.Queries.Instant(ctx, now, r.GetExpression(), end)
+		result, err = s.config.Telemetry.Queries.Instant(ctx, now, r.GetExpression(), end)
 	} else {
-		result, err = s.config.Queries.Range(ctx, now, r.GetExpression(), end.Add(-span), end, step)
+		result, err = s.config.Telemetry.Queries.Range(ctx, now, r.GetExpression(), end.Add(-span), end, step)
 	}
 	if err == nil {
 		err = result.Err
@@ -155,11 +155,11 @@ func answerOf(value any, start time.Time, points int, step time.Duration) (*admi
 
 // ListMetrics tells what expressions can be about.
 func (s *meshServer) ListMetrics(context.Context, *adminpb.ListMetricsRequest) (*adminpb.ListMetricsResponse, error) {
-	if s.config.Queries == nil {
+	if s.config.Telemetry.Queries == nil {
 		return nil, status.Error(codes.Unimplemented, "this control plane does not store metrics")
 	}
 	out := &adminpb.ListMetricsResponse{}
-	for name, m := range s.config.Queries.Metrics() {
+	for name, m := range s.config.Telemetry.Queries.Metrics() {
 		out.Metrics = append(out.Metrics, &adminpb.Metric{Name: name, Type: m.Type, Help: m.Help})
 	}
 	slices.SortFunc(out.Metrics, func(a, b *adminpb.Metric) int { return strings.Compare(a.GetName(), b.GetName()) })

@@ -26,7 +26,7 @@ func TestQuery(t *testing.T) {
 	for i := range 30 { // five minutes, which began ten minutes ago
 		store.Add(now.Add(-10*time.Minute+time.Duration(i)*10*time.Second), "east", traffic.Series{Reporter: traffic.Source, Protocol: mesh.HTTP, Service: "reviews.shop.svc.cluster.local", Code: 200}, traffic.Counts{Requests: 20, Buckets: [len(traffic.Bounds) + 1]uint64{20}})
 	}
-	s := &meshServer{config: Config{Queries: telemetry.NewQueries(store, slog.New(slog.DiscardHandler))}, asking: make(chan struct{}, 1)}
+	s := &meshServer{config: Config{Telemetry: Telemetry{Queries: telemetry.NewQueries(store, slog.New(slog.DiscardHandler))}}, asking: make(chan struct{}, 1)}
 	r, err := s.Query(t.Context(), &adminpb.QueryRequest{Expression: "sum(rate(istio_requests_total[1m]))", SpanMs: 20 * 60_000, StepMs: 60_000})
 	if err != nil || len(r.GetSeries()) != 1 || len(r.GetSeries()[0].GetValues()) != 21 {
 		t.Fatalf("got %v, %v", r, err)

@@ -11,7 +11,6 @@ import (
 	"isthmus.dev/isthmus/api/adminpb"
 	"isthmus.dev/isthmus/api/rpc/adminrpc"
 	"isthmus.dev/isthmus/config"
-	"isthmus.dev/isthmus/controlplane/world"
 	"isthmus.dev/isthmus/internal/hint"
 	"isthmus.dev/isthmus/mesh"
 	"isthmus.dev/isthmus/mesh/health"
@@ -71,8 +70,8 @@ func TestRegistryFails(t *testing.T) {
 	gone, raced := errors.New("disk on fire"), &config.ConflictError{Have: 3}
 	registry := &failing{watch: config.ErrCompacted, commit: raced}
 	c := Config{
-		Registry: registry, Workloads: &fakeWorkloads{},
-		Snapshot: func() *world.Snapshot { return member("shop") },
+		Registry: registry, Proxies: &fakeProxies{},
+		State: showing(member("shop")),
 	}
 	objects, server, ctx := &objects{config: c}, &meshServer{config: c}, t.Context()
 	watch := &events{ctx: ctx}

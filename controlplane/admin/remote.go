@@ -128,10 +128,10 @@ func (s *credentialServer) book() (*observer.Book, error) {
 
 // record appends to the audit log. After an error the action must not be taken.
 func (c *Config) record(ctx context.Context, e audit.Entry) error {
-	if c.Record == nil {
+	if c.Peers == nil {
 		return nil
 	}
-	return c.Record(ctx, e)
+	return c.Peers.Record(ctx, e)
 }
 
 func wireCredential(c observer.Credential) *adminpb.AdminCredential {

@@ -33,12 +33,12 @@ type acceptances struct {
 
 // askRules asks them; none where this control plane cannot.
 func (c *Config) askRules(ctx context.Context) *acceptances {
-	if c.AskRules == nil {
+	if c.Peers == nil {
 		return nil
 	}
 	ctx, cancel := context.WithTimeout(ctx, answerWithin)
 	defer cancel()
-	return &acceptances{c.AskRules(ctx)}
+	return &acceptances{c.Peers.AskRules(ctx)}
 }
 
 // of gives what became of an object at all clusters that import a service it is for.

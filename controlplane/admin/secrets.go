@@ -15,14 +15,6 @@ import (
 	"isthmus.dev/isthmus/trust/credential"
 )
 
-// Secrets keeps the certificates that gateways show to callers from outside.
-type Secrets interface {
-	// Keep writes one down and has gateways show it; replaced says that there was one of its name.
-	Keep(ctx context.Context, name mesh.CredentialName, files credential.Files) (c *mesh.Credential, replaced bool, err error)
-	// Forget removes one; known is false if there is none.
-	Forget(ctx context.Context, name mesh.CredentialName) (known bool, err error)
-}
-
 // secretServer answers about them. What it says never has a key in it.
 type secretServer struct {
 	adminrpc.UnimplementedSecretsServer
@@ -51,7 +43,7 @@ func (s *secretServer) CreateSecret(ctx context.Context, r *adminpb.CreateSecret
 // ListSecrets shows all of them.
 func (s *secretServer) ListSecrets(context.Context, *adminpb.ListSecretsRequest) (*adminpb.ListSecretsResponse, error) {
 	out := &adminpb.ListSecretsResponse{}
-	for _, c := range s.config.Snapshot().Certificates().All() {
+	for _, c := range s.config.State.Snapshot().Certificates().All() {
 		out.Secrets = append(out.Secrets, secretView(c))
 	}
 	slices.SortFunc(out.Secrets, func(a, b *adminpb.Secret) int {

@@ -19,6 +19,7 @@ import (
 	"isthmus.dev/isthmus/api/rpc/adminrpc"
 	"isthmus.dev/isthmus/config"
 	"isthmus.dev/isthmus/controlplane/checks/problems"
+	"isthmus.dev/isthmus/controlplane/machines/registration"
 	"isthmus.dev/isthmus/controlplane/world"
 	"isthmus.dev/isthmus/internal/hint"
 	"isthmus.dev/isthmus/mesh"
@@ -195,7 +196,7 @@ func (s *meshServer) ExportService(ctx context.Context, request *adminpb.ExportS
 	if request.GetUnexport() {
 		return s.unexport(ctx, name, request.GetTo())
 	}
-	if err := exportable(s.config.Snapshot(), name); err != nil {
+	if err := registration.Exportable(s.config.State.Snapshot(), name); err != nil {
 		return nil, err
 	}
 	_, err := s.config.Registry.Get(ctx, mesh.ObjectName{Kind: config.KindService, Namespace: name.Namespace, Name: name.Name})
@@ -206,8 +207,8 @@ func (s *meshServer) ExportService(ctx context.Context, request *adminpb.ExportS
 		return nil, err
 	}
 	var findings []mesh.Finding
-	if s.config.Reckon != nil {
-		findings = s.config.Reckon(name)
+	if s.config.Peers != nil {
+		findings = s.config.Peers.Reckon(name)
 	}
 	response, err := s.putExport(ctx, name, request.GetTo(), config.AnyVersion)
 	if err != nil {
@@ -219,11 +220,11 @@ func (s *meshServer) ExportService(ctx context.Context, request *adminpb.ExportS
 
 func (s *meshServer) putExport(ctx context.Context, name mesh.ServiceName, to []string, expect int64) (*adminpb.ExportServiceResponse, error) {
 	to = slices.Compact(slices.Sorted(slices.Values(to)))
-	raw, err := exportObject(name, to, presentExport(s.config.Snapshot(), name))
+	raw, err := registration.ExportObject(name, to, presentExport(s.config.State.Snapshot(), name))
 	if err != nil {
 		return nil, err
 	}
-	if _, err := s.config.Registry.Commit(ctx, config.Change{Name: exportName(name), JSON: raw, Expect: expect}); err != nil {
+	if _, err := s.config.Registry.Commit(ctx, config.Change{Name: registration.ExportName(name), JSON: raw, Expect: expect}); err != nil {
 		return nil, conflict(err)
 	}
 	return &adminpb.ExportServiceResponse{Exported: true, To: to}, nil
@@ -234,7 +235,7 @@ func (s *meshServer) unexport(ctx context.Context, name mesh.ServiceName, from [
 	missing := func(whom string) error {
 		return hint.Wrap(hint.Code(status.Errorf(codes.NotFound, "service %s is not exported%s", name, whom), "not_exported"), "list the exported services with isthmus service list")
 	}
-	stored, err := s.config.Registry.Get(ctx, exportName(name))
+	stored, err := s.config.Registry.Get(ctx, registration.ExportName(name))
 	if errors.Is(err, config.ErrNotFound) {
 		return nil, missing("")
 	} else if err != nil {
@@ -247,9 +248,9 @@ func (s *meshServer) unexport(ctx context.Context, name mesh.ServiceName, from [
 			} `json:"metadata"`
 		}
 		if err := json.Unmarshal(stored.JSON, &export); err != nil {
-			return nil, fmt.Errorf("decode %s: %w", exportName(name), err)
+			return nil, fmt.Errorf("decode %s: %w", registration.ExportName(name), err)
 		}
-		before := consumers(export.Metadata.Annotations[config.AnnotationExportTo], s.config.Snapshot().Trust)
+		before := consumers(export.Metadata.Annotations[config.AnnotationExportTo], s.config.State.Snapshot().Trust)
 		after := slices.DeleteFunc(slices.Clone(before), func(c string) bool { return slices.Contains(from, c) })
 		if len(after) == len(before) {
 			return nil, missing(" to " + strings.Join(from, ", "))
@@ -258,7 +259,7 @@ func (s *meshServer) unexport(ctx context.Context, name mesh.ServiceName, from [
 			return s.putExport(ctx, name, after, stored.Version)
 		}
 	}
-	if err := s.config.Registry.Delete(ctx, exportName(name), stored.Version); err != nil {
+	if err := s.config.Registry.Delete(ctx, registration.ExportName(name), stored.Version); err != nil {
 		return nil, conflict(err)
 	}
 	return &adminpb.ExportServiceResponse{}, nil
@@ -283,90 +284,10 @@ func consumers(annotation string, trust *mesh.Trust) []string {
 	return out
 }
 
-func exportName(name mesh.ServiceName) mesh.ObjectName {
-	return mesh.ObjectName{Kind: config.KindServiceExport, Namespace: name.Namespace, Name: name.Name}
-}
-
-// exportable says why a service cannot be exported.
-func exportable(snapshot *world.Snapshot, name mesh.ServiceName) error {
-	if err := name.Validate(); err != nil {
-		return hint.Code(status.Error(codes.InvalidArgument, err.Error()), "invalid_name")
-	}
-	if err := mesh.CheckSNI(name.ClusterSetHost()); err != nil {
-		return hint.Wrap(hint.Code(status.Error(codes.InvalidArgument, err.Error()), "name_too_long"), "give the service or its namespace a shorter name")
-	}
-	if err := granted(snapshot, name.Namespace); err != nil {
-		return fmt.Errorf("export service %s: %w", name, err)
-	}
-	if b := snapshot.Bypassed(name); b != nil && b.Service == nil {
-		return hint.Wrap(hint.Code(status.Errorf(codes.FailedPrecondition, "service %s %s, so it cannot be exported", name, b.Why), "invalid_service_type"),
-			"export a Service that has a TCP port, and no cluster IP or one of a family that the mesh carries")
-	}
-	return nil
-}
-
 // presentExport returns a service's export, or nil.
 func presentExport(snapshot *world.Snapshot, name mesh.ServiceName) *mesh.Export {
 	if service := snapshot.Services.At(name); service != nil {
 		return service.Export
 	}
 	return nil
-}
-
-// exportObject is a ServiceExport, to some clusters or, with none, to all. It keeps the other settings of present, which may be nil.
-func exportObject(name mesh.ServiceName, to []string, present *mesh.Export) ([]byte, error) {
-	meta, annotations := map[string]any{"name": name.Name, "namespace": name.Namespace}, map[string]string{}
-	object := map[string]any{"metadata": meta}
-	if present != nil {
-		var routesFrom []string
-		for _, cluster := range present.RoutesFrom {
-			routesFrom = append(routesFrom, string(cluster))
-		}
-		if len(routesFrom) > 0 {
-			annotations[mesh.AnnotationAcceptRoutes] = strings.Join(routesFrom, ",")
-		}
-		if present.RequireSidecar || present.AcceptEdge {
-			annotations[mesh.AnnotationRequireSidecar] = fmt.Sprint(present.RequireSidecar)
-		}
-		spec := map[string]map[string]string{"exportedLabels": present.Labels, "exportedAnnotations": present.Annotations}
-		if maps.DeleteFunc(spec, func(_ string, m map[string]string) bool { return len(m) == 0 }); len(spec) > 0 {
-			object["spec"] = spec
-		}
-	}
-	if len(to) > 0 {
-		for _, c := range to {
-			if err := mesh.ClusterName(c).Validate(); err != nil {
-				return nil, hint.Wrap(hint.Code(status.Error(codes.InvalidArgument, err.Error()), "invalid_name"), "use the names from isthmus cluster list, for example --to east,west")
-			}
-		}
-		annotations[config.AnnotationExportTo] = strings.Join(to, ",")
-	}
-	if len(annotations) > 0 {
-		meta["annotations"] = annotations
-	}
-	return encode(config.KindServiceExport, object)
-}
-
-// encode renders an object made here and reads it back as one that was applied:
-// what would be refused there is refused here, with the first finding's words.
-func encode(kindName string, object map[string]any) ([]byte, error) {
-	kind, ok := config.KindNamed(kindName)
-	if !ok {
-		return nil, fmt.Errorf("create object: unknown kind %s", kindName)
-	}
-	object["apiVersion"], object["kind"] = kind.APIVersion(), kind.Name
-	raw, err := json.Marshal(object)
-	if err != nil {
-		return nil, fmt.Errorf("encode object: %w", err)
-	}
-	read, findings := config.Decode([]config.File{{Name: "request", Data: raw}}, "")
-	for _, f := range findings {
-		if f.Level == mesh.LevelError {
-			return nil, hint.Wrap(hint.Code(status.Errorf(codes.InvalidArgument, "%s: %s", f.Object, f.Message), "invalid"), f.Fix)
-		}
-	}
-	if len(read) != 1 {
-		return nil, errors.New("internal error: cannot decode a generated object")
-	}
-	return read[0].JSON, nil
 }

@@ -37,7 +37,7 @@ func (s *meshServer) ListShares(ctx context.Context, r *adminpb.ListSharesReques
 	if m.Snapshot.Services.At(name) == nil && m.Snapshot.Imports.At(name) == nil {
 		return nil, hint.Wrap(hint.Code(status.Errorf(codes.NotFound, "service %s not found in this cluster", name), "not_found"), "list the services with isthmus service list -A")
 	}
-	calls := slices.DeleteFunc(forecast.Busiest(s.config.Traffic.Window(time.Now(), usualWindow), m.Snapshot.Trust.Self), func(c forecast.Calls) bool {
+	calls := slices.DeleteFunc(forecast.Busiest(s.config.Telemetry.Traffic.Window(time.Now(), usualWindow), m.Snapshot.Trust.Self), func(c forecast.Calls) bool {
 		of, _ := mesh.ServiceOf(c.Host)
 		return of != name
 	})
@@ -57,7 +57,7 @@ func (s *meshServer) ListShares(ctx context.Context, r *adminpb.ListSharesReques
 			answer.Shares = slices.DeleteFunc(answer.Shares, func(s explain.Share) bool { return s.Cluster == m.Snapshot.Trust.Self })
 		}
 		one := &adminpb.Shares{Namespace: c.Namespace, Workload: c.Workload, Host: string(c.Host), Number: c.Number, Answer: wireAnswer(answer)}
-		(&moment{snapshot: m.Snapshot, traffic: s.config.Traffic}).measure(answer, one.Answer)
+		(&moment{snapshot: m.Snapshot, traffic: s.config.Telemetry.Traffic}).measure(answer, one.Answer)
 		s.ejected(ctx, answer, one.Answer)
 		one.Findings = wireFindings(s.config.elsewhere(m, []forecast.Calls{c}))
 		out.Calls = append(out.Calls, one)
@@ -67,19 +67,19 @@ func (s *meshServer) ListShares(ctx context.Context, r *adminpb.ListSharesReques
 
 // now is the mesh as proxies are served it; ok is false where calls are not counted or not explained.
 func (c *Config) now() (m explain.Mesh, ok bool) {
-	if c.Folded == nil || c.Plan == nil || c.Traffic == nil {
+	if c.Proxies == nil || c.Telemetry.Traffic == nil {
 		return m, false
 	}
-	s := c.Folded().Snapshot()
-	return explain.Mesh{Snapshot: s, Plan: c.Plan().Step(s)}, true
+	s := c.State.Folded().Snapshot()
+	return explain.Mesh{Snapshot: s, Plan: c.Proxies.Plan().Step(s)}, true
 }
 
 // elsewhere are findings about calls that do not go where they should.
 func (c *Config) elsewhere(m explain.Mesh, calls []forecast.Calls) []mesh.Finding {
-	if c.Past == nil {
+	if c.Telemetry.Past == nil {
 		return nil
 	}
-	before, known := c.Past.Since(time.Now().Add(-usualWindow - WasBefore))
+	before, known := c.Telemetry.Past.Since(time.Now().Add(-usualWindow - WasBefore))
 	if !known {
 		return nil // the control plane has just started, or all is changing
 	}
@@ -107,6 +107,6 @@ func (c *Config) misled() []mesh.Finding {
 	if !ok || m.Snapshot.Trust == nil {
 		return nil
 	}
-	calls := forecast.Busiest(c.Traffic.Window(time.Now(), usualWindow), m.Snapshot.Trust.Self)
+	calls := forecast.Busiest(c.Telemetry.Traffic.Window(time.Now(), usualWindow), m.Snapshot.Trust.Self)
 	return c.elsewhere(m, calls[:min(len(calls), mostCompared)])
 }

@@ -13,7 +13,6 @@ import (
 	"isthmus.dev/isthmus/api/workloadpb"
 	"isthmus.dev/isthmus/controlplane/telemetry"
 	"isthmus.dev/isthmus/controlplane/telemetry/history"
-	"isthmus.dev/isthmus/controlplane/world"
 	"isthmus.dev/isthmus/mesh"
 	"isthmus.dev/isthmus/mesh/traffic"
 )
@@ -43,7 +42,7 @@ func TestListShares(t *testing.T) {
 				traffic.Counts{Requests: n, Buckets: [len(traffic.Bounds) + 1]uint64{1: n}})
 		}
 		s := explainer(t, state).(*meshServer)
-		s.config.Snapshot, s.config.Traffic, s.config.Past = func() *world.Snapshot { return snapshot }, store, &history.History{}
+		s.config.State, s.config.Telemetry.Traffic, s.config.Telemetry.Past = fakeState{showing(snapshot).snapshot, s.config.State.Folded()}, store, &history.History{}
 		asked := 0
 		s.config.Inspect = func(_ context.Context, proxy mesh.ProxyID, _ *workloadpb.Question, take func([]byte) error) error {
 			if asked++; proxy.Instance != "ratings-a" {
@@ -52,7 +51,7 @@ func TestListShares(t *testing.T) {
 			return take(zipped(`{"cluster_statuses":[{"name":"outbound|80|b|ratings.shop.svc.cluster.local","host_statuses":[` +
 				`{"address":{"socket_address":{"address":"10.0.0.2","port_value":80}},"health_status":{"failed_outlier_check":true}}]}]}`))
 		}
-		s.config.Past.Add(history.Moment{At: time.Now().Add(-test.since), Snapshot: snapshot})
+		s.config.Telemetry.Past.Add(history.Moment{At: time.Now().Add(-test.since), Snapshot: snapshot})
 		r, err := s.ListShares(t.Context(), &adminpb.ListSharesRequest{Namespace: "shop", Name: "ratings"})
 		if err != nil || len(r.GetCalls()) != 1 {
 			t.Fatalf("%s: %v, %v, want one caller", test.why, r, err)
@@ -83,7 +82,7 @@ func TestListShares(t *testing.T) {
 		}
 	}
 	s := explainer(t, state).(*meshServer)
-	s.config.Traffic = telemetry.New(func() mesh.ClusterName { return "east" })
+	s.config.Telemetry.Traffic = telemetry.New(func() mesh.ClusterName { return "east" })
 	if r, err := s.ListShares(t.Context(), &adminpb.ListSharesRequest{Namespace: "shop", Name: "ratings"}); err != nil || len(r.GetCalls()) != 0 {
 		t.Errorf("nobody calls it: %v, %v", r, err)
 	}

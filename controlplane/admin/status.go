@@ -7,6 +7,7 @@ import (
 
 	"isthmus.dev/isthmus/config"
 	"isthmus.dev/isthmus/controlplane/analyze"
+	"isthmus.dev/isthmus/controlplane/machines/registration"
 	"isthmus.dev/isthmus/controlplane/world"
 	"isthmus.dev/isthmus/mesh"
 )
@@ -68,7 +69,7 @@ func statusOf(analyzer *analyze.Analyzer, name mesh.ObjectName, asked *acceptanc
 			if b := snapshot.Bypassed(service); b != nil {
 				valid.Reason, valid.Message = "InvalidServiceType", "the Service "+b.Why
 			}
-		} else if err := granted(snapshot, name.Namespace); err != nil {
+		} else if err := registration.Granted(snapshot, name.Namespace); err != nil {
 			valid.Status, valid.Reason, valid.Message = "False", mesh.CodeNotGranted, err.Error()
 		}
 		out.Conditions = append(out.Conditions, valid, conflicting(snapshot, service))

@@ -1,8 +1,6 @@
 package admin
 
 import (
-	"context"
-
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
@@ -12,15 +10,12 @@ import (
 	"isthmus.dev/isthmus/internal/hint"
 )
 
-// Tap shows calls as they happen, at most so many a second, until ctx ends or take fails.
-type Tap func(ctx context.Context, filter *tappb.Filter, most uint32, take func(*adminpb.TapResponse) error) error
-
 // usualRate is how many calls a second are shown where nobody says otherwise.
 const usualRate = 100
 
 // Tap shows calls for as long as somebody reads.
 func (s *meshServer) Tap(r *adminpb.TapRequest, stream grpc.ServerStreamingServer[adminpb.TapResponse]) error {
-	if s.config.Tap == nil {
+	if s.config.Telemetry.Tap == nil {
 		err := hint.Code(status.Error(codes.FailedPrecondition, "tap is disabled on this control plane"), "tap_off")
 		return hint.Wrap(err, "start the control plane with --allow-tap, or use isthmus stat for request rates")
 	}
@@ -31,5 +26,5 @@ func (s *meshServer) Tap(r *adminpb.TapRequest, stream grpc.ServerStreamingServe
 	if most == 0 {
 		most = usualRate
 	}
-	return s.config.Tap(stream.Context(), filter, most, stream.Send)
+	return s.config.Telemetry.Tap(stream.Context(), filter, most, stream.Send)
 }

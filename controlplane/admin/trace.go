@@ -27,7 +27,7 @@ var errNoTraces = status.Error(codes.Unimplemented, "this control plane does not
 
 // ListTraces gives the newest traces that this cluster's proxies had a part in.
 func (s *meshServer) ListTraces(_ context.Context, r *adminpb.ListTracesRequest) (*adminpb.ListTracesResponse, error) {
-	if s.config.Traces == nil {
+	if s.config.Telemetry.Traces == nil {
 		return nil, errNoTraces
 	}
 	q := trace.Query{
@@ -44,13 +44,13 @@ func (s *meshServer) ListTraces(_ context.Context, r *adminpb.ListTracesRequest)
 	if ms := r.GetSinceMs(); ms > 0 {
 		q.After = now.Add(-time.Duration(ms) * time.Millisecond)
 	}
-	snapshot := s.config.Snapshot()
+	snapshot := s.config.State.Snapshot()
 	settings := snapshot.Mesh.ProtocolSettings()
 	out := &adminpb.ListTracesResponse{TracingOff: !settings.Tracer && settings.Traced == ""}
 	if out.TracingOff && !settings.NoTracing {
 		out.RootNamespace = snapshot.Root()
 	}
-	for _, t := range s.config.Traces.Search(q) {
+	for _, t := range s.config.Telemetry.Traces.Search(q) {
 		view := &adminpb.Trace{Id: t.ID.String(), Root: newSpan(&t.Root), TookNs: int64(t.Took), Spans: uint32(t.Spans), Failed: uint32(t.Failed)}
 		for _, c := range t.Clusters {
 			view.Clusters = append(view.Clusters, string(c))
@@ -62,14 +62,14 @@ func (s *meshServer) ListTraces(_ context.Context, r *adminpb.ListTracesRequest)
 
 // GetTrace gives all that is known of a trace.
 func (s *meshServer) GetTrace(ctx context.Context, r *adminpb.GetTraceRequest) (*adminpb.GetTraceResponse, error) {
-	if s.config.Traces == nil {
+	if s.config.Telemetry.Traces == nil {
 		return nil, errNoTraces
 	}
 	id, err := traffic.ParseTraceID(r.GetId())
 	if err != nil {
 		return nil, hint.Code(status.Error(codes.InvalidArgument, err.Error()), "usage")
 	}
-	whole := s.config.Traces.Get(ctx, id)
+	whole := s.config.Telemetry.Traces.Get(ctx, id)
 	if len(whole.Spans) == 0 {
 		err := hint.Code(status.Errorf(codes.NotFound, "trace %s not found", id), "not_found")
 		return nil, hint.Wrap(err, "by default, only 1% of requests are traced, plus those with a sampled traceparent header; spans take a few seconds to arrive, and the oldest traces are dropped")

@@ -43,19 +43,19 @@ const lookFor = 2 * time.Second
 // look has the other clusters tell what was counted there, and gives the time between two reports of each. What they have not told of the past
 // they do not know any more.
 func (s *meshServer) look(ctx context.Context, m *moment) map[mesh.ClusterName]time.Duration {
-	if s.config.Look == nil || m.then != nil {
+	if s.config.Federation == nil || m.then != nil {
 		return nil
 	}
 	ctx, cancel := context.WithTimeout(ctx, lookFor)
 	defer cancel()
-	return s.config.Look(ctx)
+	return s.config.Federation.Look(ctx)
 }
 
 // window is the time that is asked about.
 func (s *meshServer) window(ms int64) (time.Duration, error) {
 	window := time.Duration(ms) * time.Millisecond
 	switch {
-	case s.config.Traffic == nil:
+	case s.config.Telemetry.Traffic == nil:
 		return 0, status.Error(codes.Unimplemented, "this control plane does not collect traffic metrics")
 	case ms == 0:
 		return usualWindow, nil
@@ -186,7 +186,7 @@ func (s *meshServer) open(ctx context.Context) map[stat.Service]uint64 {
 	ctx, cancel := context.WithTimeout(ctx, gatewaysLate)
 	defer cancel()
 	all := map[stat.Service]uint64{}
-	for _, p := range s.config.Proxies() {
+	for _, p := range s.config.Proxies.Proxies() {
 		if p.GetKind() != string(mesh.EastWest) {
 			continue
 		}

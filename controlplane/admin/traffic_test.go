@@ -13,7 +13,6 @@ import (
 
 	"isthmus.dev/isthmus/api/adminpb"
 	"isthmus.dev/isthmus/controlplane/telemetry"
-	"isthmus.dev/isthmus/controlplane/world"
 	"isthmus.dev/isthmus/internal/hint"
 	"isthmus.dev/isthmus/internal/immutable"
 	"isthmus.dev/isthmus/mesh"
@@ -35,7 +34,7 @@ func calling() *meshServer {
 	c := traffic.Counts{Requests: 10}
 	c.Buckets[3] = 10
 	store.Add(time.Now(), "east", traffic.Series{Source: self, Destination: traffic.Party{Cluster: "west", Namespace: "shop"}, Service: reviews.ClusterSetHost(), Protocol: mesh.HTTP, Code: 200}, c)
-	return &meshServer{config: Config{Snapshot: func() *world.Snapshot { return snapshot }, Traffic: store}}
+	return &meshServer{config: Config{State: showing(snapshot), Telemetry: Telemetry{Traffic: store}}}
 }
 
 func TestStat(t *testing.T) {
@@ -87,7 +86,7 @@ func (e *edgesTo) Send(r *adminpb.EdgesResponse) error {
 // TestManyEdges: they come in parts, each once, in the order of their names.
 func TestManyEdges(t *testing.T) {
 	s := calling()
-	store := s.config.Traffic.(*telemetry.Store)
+	store := s.config.Telemetry.Traffic.(*telemetry.Store)
 	for i := range 2*edgesAtOnce + 1 {
 		from := traffic.Party{Cluster: "east", Namespace: "shop", Workload: fmt.Sprintf("web-%04d", i)}
 		store.Add(time.Now(), "east", traffic.Series{Source: from, Destination: traffic.Party{Cluster: "west"}, Service: "reviews.shop.svc.cluster.local", Protocol: mesh.HTTP, Code: 200}, traffic.Counts{Requests: 1})
@@ -152,7 +151,7 @@ func TestRules(t *testing.T) {
 		store.Add(time.Now(), "east", series, traffic.Counts{Requests: 1, Buckets: [len(traffic.Bounds) + 1]uint64{1: 1}})
 	}
 	s := explainer(t, state).(*meshServer)
-	s.config.Snapshot, s.config.Traffic = func() *world.Snapshot { return snapshot }, store
+	s.config.State, s.config.Telemetry.Traffic = fakeState{showing(snapshot).snapshot, s.config.State.Folded()}, store
 	response, err := s.Stat(t.Context(), &adminpb.StatRequest{Kind: "route", Namespace: "shop", Name: "ratings"})
 	if err != nil || len(response.GetStats()) != 1 {
 		t.Fatalf("%v, %v, want the one rule", response, err)

@@ -11,7 +11,7 @@ import (
 // noteUnloaded adds to an explanation that the client's sidecar does not have the listener yet, which 'proxy config' would show.
 func (s *meshServer) noteUnloaded(a *explain.Answer, out *adminpb.ExplainResponse) {
 	client := mesh.ProxyID{Kind: mesh.Sidecar, Namespace: a.From.Namespace, Instance: a.From.Name}
-	if s.config.Lacks == nil || a.Outside != "" || !s.config.Lacks(client, a.Host) {
+	if s.config.Proxies == nil || a.Outside != "" || !s.config.Proxies.Lacks(client, a.Host) {
 		return
 	}
 	for _, step := range out.Steps {

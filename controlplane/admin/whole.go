@@ -28,14 +28,14 @@ func aboutState(method string) bool {
 
 // whole waits until everything has been read that a method is answered from.
 func (c *Config) whole(ctx context.Context, method string) error {
-	if !aboutState(method) || c.Snapshot().Ready {
+	if !aboutState(method) || c.State.Snapshot().Ready {
 		return nil
 	}
 	ctx, cancel := context.WithTimeout(ctx, patience)
 	defer cancel()
 	look := time.NewTicker(10 * time.Millisecond)
 	defer look.Stop()
-	for !c.Snapshot().Ready {
+	for !c.State.Snapshot().Ready {
 		select {
 		case <-look.C:
 		case <-ctx.Done():

@@ -48,7 +48,7 @@ func TestWhole(t *testing.T) {
 
 // TestWholeNever: where the state is never read, the answer says so.
 func TestWholeNever(t *testing.T) {
-	c := Config{Snapshot: func() *world.Snapshot { return &world.Snapshot{} }}
+	c := Config{State: showing(&world.Snapshot{})}
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()
 	err := c.whole(ctx, "/isthmus.admin.v1.Mesh/ListServices")

@@ -20,8 +20,7 @@ import (
 	"isthmus.dev/isthmus/api/adminpb"
 	"isthmus.dev/isthmus/api/rpc/adminrpc"
 	"isthmus.dev/isthmus/config"
-	"isthmus.dev/isthmus/controlplane/admin"
-	"isthmus.dev/isthmus/controlplane/machines/ownership"
+	"isthmus.dev/isthmus/controlplane/machines/registration"
 	"isthmus.dev/isthmus/controlplane/telemetry/event"
 	"isthmus.dev/isthmus/mesh"
 	"isthmus.dev/isthmus/trust/ca"
@@ -176,7 +175,7 @@ func (s *Service) registerFrom(ctx context.Context, from sender, name string, m 
 	if m.Address != "" && next.Address != m.Address {
 		s.emit(event.Normal, reasonMoved, name, "its address changed from "+m.Address+" to "+next.Address)
 	}
-	return s.register(ctx, w, admin.Owner{Machine: name, Enrollment: m.UID, Ports: group.Ports, Weight: group.Weight})
+	return s.register(ctx, w, registration.Machine{Machine: name, Enrollment: m.UID, Ports: group.Ports, Weight: group.Weight})
 }
 
 // confine holds a workload to its machine's gateway role and address, and returns the machine's next record.
@@ -272,16 +271,19 @@ func granted(name string, g grant, group config.WorkloadGroup, request *adminpb.
 }
 
 // register writes a workload's objects and returns its proxy's bootstrap token.
-func (s *Service) register(ctx context.Context, request *adminpb.RegisterWorkloadRequest, owner admin.Owner) (*adminpb.RegisterWorkloadResponse, error) {
+func (s *Service) register(ctx context.Context, request *adminpb.RegisterWorkloadRequest, owner registration.Machine) (*adminpb.RegisterWorkloadResponse, error) {
 	if _, err := s.trust(ctx); err != nil {
 		return nil, err
 	}
 	registry := machineRegistry{Registry: s.config.Registry, shares: s.shares, machine: owner.Machine}
-	proxy, account, err := admin.RegisterOwned(ctx, registry, s.config.State.Snapshot(), request, owner)
+	w, err := registration.Checked(request)
 	if err != nil {
 		return nil, err
 	}
-	token, err := s.config.Proxies.BootstrapToken(identity.Record{ProxyID: proxy, Account: account, UID: owner.Enrollment})
+	if err := registration.Register(ctx, registry, s.config.State.Snapshot(), w, &owner); err != nil {
+		return nil, err
+	}
+	token, err := s.config.Proxies.BootstrapToken(identity.Record{ProxyID: registration.ProxyOf(w), Account: w.GetServiceAccount(), UID: owner.Enrollment})
 	if err != nil {
 		return nil, err
 	}
@@ -306,7 +308,7 @@ func (s *Service) Deregister(ctx context.Context, r *adminpb.DeregisterOnMachine
 		return nil, err
 	}
 	stored, err := s.entry(ctx, m, r.GetName())
-	if err == nil && ownership.Of(stored).Enrollment == m.UID {
+	if err == nil && registration.OwnerOf(stored).Enrollment == m.UID {
 		err = s.release(ctx, stored)
 		s.shares.deleted(ctx, stored.Name)
 	}

@@ -14,7 +14,7 @@ import (
 	"isthmus.dev/isthmus/api/adminpb"
 	"isthmus.dev/isthmus/api/rpc/adminrpc"
 	"isthmus.dev/isthmus/config"
-	"isthmus.dev/isthmus/controlplane/machines/ownership"
+	"isthmus.dev/isthmus/controlplane/machines/registration"
 	"isthmus.dev/isthmus/mesh"
 )
 
@@ -125,7 +125,7 @@ func (s *Service) checkHost(name string, m machine, from sender, affected func()
 	for _, stored := range entries {
 		unchanged := m.Host.Address == "" && from.has(workloadOf(stored).Address.String())
 		workload := mesh.WorkloadName{Namespace: stored.Name.Namespace, Name: stored.Name.Name}
-		if ownership.Of(stored).Enrollment == m.UID && !unchanged && s.presence.isLive(workload) {
+		if registration.OwnerOf(stored).Enrollment == m.UID && !unchanged && s.presence.isLive(workload) {
 			return s.rejectCopy(name, m, from, "if only its address has changed, it is accepted once "+workload.Name+
 				" has been disconnected for "+moveAfter.String()+"; otherwise, ")
 		}

@@ -14,7 +14,7 @@ import (
 	"isthmus.dev/isthmus/api/rpc/adminrpc"
 	"isthmus.dev/isthmus/api/rpc/rpcerror"
 	"isthmus.dev/isthmus/api/rpc/transport"
-	"isthmus.dev/isthmus/controlplane/admin"
+	"isthmus.dev/isthmus/controlplane/machines/registration"
 	"isthmus.dev/isthmus/internal/netlisten"
 	"isthmus.dev/isthmus/mesh"
 )
@@ -43,7 +43,7 @@ func (s *Service) RegisterGateway(ctx context.Context, r *adminpb.RegisterWorklo
 	if err := s.shares.pace(""); err != nil {
 		return nil, err
 	}
-	return s.register(ctx, &adminpb.RegisterWorkloadRequest{Kind: string(mesh.EastWest), Namespace: mesh.SystemNamespace, Name: r.GetName(), Zone: r.GetZone()}, admin.Owner{})
+	return s.register(ctx, &adminpb.RegisterWorkloadRequest{Kind: string(mesh.EastWest), Namespace: mesh.SystemNamespace, Name: r.GetName(), Zone: r.GetZone()}, registration.Machine{})
 }
 
 // userListener accepts only the connections of one user.

@@ -16,7 +16,7 @@ import (
 
 	"isthmus.dev/isthmus/api/adminpb"
 	"isthmus.dev/isthmus/config"
-	"isthmus.dev/isthmus/controlplane/machines/ownership"
+	"isthmus.dev/isthmus/controlplane/machines/registration"
 	"isthmus.dev/isthmus/controlplane/telemetry/event"
 	"isthmus.dev/isthmus/internal/hint"
 	"isthmus.dev/isthmus/mesh"
@@ -134,7 +134,7 @@ func (s *Service) noteRegistration(ctx context.Context, name string, m machine, 
 	case codes.OK:
 		s.problems.solve(p)
 	case codes.InvalidArgument, codes.PermissionDenied, codes.FailedPrecondition, codes.AlreadyExists:
-		if stored, err := s.entry(ctx, m, workload); err == nil && ownership.Of(stored).Enrollment == m.UID {
+		if stored, err := s.entry(ctx, m, workload); err == nil && registration.OwnerOf(stored).Enrollment == m.UID {
 			rejection, _ := errors.AsType[grpcError](outcome)
 			s.report(p, fmt.Sprintf("the new settings of workload %s/%s on machine %s were rejected: %.500s",
 				m.Namespace, workload, name, rejection.GRPCStatus().Message()), hint.Of(outcome))

@@ -14,8 +14,7 @@ import (
 	"isthmus.dev/isthmus/api/adminpb"
 	"isthmus.dev/isthmus/api/rpc/adminrpc"
 	"isthmus.dev/isthmus/config"
-	"isthmus.dev/isthmus/controlplane/admin"
-	"isthmus.dev/isthmus/controlplane/machines/ownership"
+	"isthmus.dev/isthmus/controlplane/machines/registration"
 	"isthmus.dev/isthmus/controlplane/platform"
 	"isthmus.dev/isthmus/controlplane/telemetry/event"
 	"isthmus.dev/isthmus/federation/audit"
@@ -50,7 +49,7 @@ type Config struct {
 	// Joined reports whether this cluster is in a federation.
 	Joined func() bool
 	// Registry, Address and CheckRole are platform.Settings.Machines, MachineAddress and MachineRole.
-	Registry  admin.Registry
+	Registry  platform.Registry
 	Address   func(context.Context) (string, error)
 	CheckRole func(mesh.ProxyKind) error
 	Proxies   Proxies
@@ -136,7 +135,7 @@ func (s *Service) entries(ctx context.Context) (map[string][]config.Stored, erro
 	}
 	out := map[string][]config.Stored{}
 	for _, stored := range all {
-		if name := ownership.Of(stored).Machine; name != "" {
+		if name := registration.OwnerOf(stored).Machine; name != "" {
 			out[name] = append(out[name], stored)
 		}
 	}
@@ -169,7 +168,7 @@ func (s *Service) revoke(ctx context.Context, name string) (*adminpb.RevokeMachi
 		}
 		s.shares.deleted(ctx, stored.Name)
 		response.Workloads = append(response.Workloads, stored.Name.Name)
-		proxy := mesh.ProxyID{Kind: ownership.Of(stored).Kind, Namespace: stored.Name.Namespace, Instance: stored.Name.Name}
+		proxy := mesh.ProxyID{Kind: registration.OwnerOf(stored).Kind, Namespace: stored.Name.Namespace, Instance: stored.Name.Name}
 		response.CertificatesExpireUnix = max(response.CertificatesExpireUnix, s.config.Proxies.CertificateExpiry(proxy).Unix())
 	}
 	return response, nil
@@ -187,14 +186,14 @@ func (s *Service) remove(ctx context.Context, name string, m machine, action aud
 // release deletes a machine's WorkloadEntry, or returns an adopted one to the user who wrote it.
 func (s *Service) release(ctx context.Context, stored config.Stored) error {
 	const attempts = 5 // on Kubernetes, a status update changes the entry's version
-	name, owner := stored.Name, ownership.Of(stored)
+	name, owner := stored.Name, registration.OwnerOf(stored)
 	for attempt := 1; ; attempt++ {
-		change, err := ownership.Release(stored)
+		change, err := registration.Release(stored)
 		if err == nil {
 			_, err = s.config.Registry.Commit(ctx, change)
 		}
 		if _, conflict := errors.AsType[*config.ConflictError](err); conflict && attempt < attempts {
-			if stored, err = s.config.Registry.Get(ctx, name); err == nil && ownership.Of(stored) == owner {
+			if stored, err = s.config.Registry.Get(ctx, name); err == nil && registration.OwnerOf(stored) == owner {
 				continue
 			}
 		}

@@ -5,13 +5,13 @@ import (
 	"testing"
 
 	"isthmus.dev/isthmus/config"
-	"isthmus.dev/isthmus/controlplane/admin"
+	"isthmus.dev/isthmus/controlplane/platform"
 	"isthmus.dev/isthmus/mesh"
 )
 
 // changedRegistry has one entry, whose version is newer than the one that was listed.
 type changedRegistry struct {
-	admin.Registry
+	platform.Registry
 	current config.Stored
 	deleted bool
 }

@@ -18,8 +18,8 @@ import (
 	"google.golang.org/grpc/codes"
 
 	"isthmus.dev/isthmus/config"
-	"isthmus.dev/isthmus/controlplane/admin"
-	"isthmus.dev/isthmus/controlplane/machines/ownership"
+	"isthmus.dev/isthmus/controlplane/machines/registration"
+	"isthmus.dev/isthmus/controlplane/platform"
 	"isthmus.dev/isthmus/internal/hint"
 	"isthmus.dev/isthmus/mesh"
 	"isthmus.dev/isthmus/mesh/health"
@@ -44,7 +44,7 @@ var objectPool = quota.Pool{
 
 // shares accounts for what machines write to the registry.
 type shares struct {
-	registry admin.Registry
+	registry platform.Registry
 	store    *Store
 	now      func() time.Time
 	limiters sync.Map // *rate.Limiter by machine name
@@ -92,9 +92,9 @@ func (s *shares) recount(ctx context.Context) error {
 			return fmt.Errorf("count the objects of machines: %w", err)
 		}
 		for _, stored := range all {
-			owner := ownership.Of(stored)
+			owner := registration.OwnerOf(stored)
 			namespace := machines[owner.Machine].Namespace // users of other namespaces can write the annotation too
-			if owner == (ownership.Owner{Kind: mesh.EastWest}) {
+			if owner == (registration.Owner{Kind: mesh.EastWest}) {
 				namespace = mesh.SystemNamespace
 			}
 			if namespace == stored.Name.Namespace && !owner.Adopted {
@@ -169,12 +169,12 @@ func (s *Service) Checks(ctx context.Context) []health.Check {
 
 // machineRegistry is the registry as one machine writes to it. The limits apply to objects of every kind.
 type machineRegistry struct {
-	admin.Registry
+	platform.Registry
 	shares  *shares
 	machine string
 }
 
-// Commit implements admin.Registry. It skips a write that changes nothing, so a proxy can restart at any limit.
+// Commit implements platform.Registry. It skips a write that changes nothing, so a proxy can restart at any limit.
 func (r machineRegistry) Commit(ctx context.Context, changes ...config.Change) ([]int64, error) {
 	changes = slices.Clone(changes)
 	var created []mesh.ObjectName
@@ -183,7 +183,7 @@ func (r machineRegistry) Commit(ctx context.Context, changes ...config.Change) (
 		var err error
 		if change.Expect == config.Absent {
 			created = append(created, change.Name)
-			changes[i], err = ownership.Attribute(change, r.machine)
+			changes[i], err = registration.Attribute(change, r.machine)
 		} else {
 			old, err = r.Get(ctx, change.Name)
 		}
@@ -195,7 +195,7 @@ func (r machineRegistry) Commit(ctx context.Context, changes ...config.Change) (
 			if err := checkObject(old, next); err != nil {
 				return nil, err
 			}
-		} else if len(changes) == 1 && ownership.Of(old) == ownership.Of(next) {
+		} else if len(changes) == 1 && registration.OwnerOf(old) == registration.OwnerOf(next) {
 			return []int64{old.Version}, nil
 		}
 	}

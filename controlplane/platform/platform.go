@@ -10,7 +10,6 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"isthmus.dev/isthmus/api/adminpb"
-	"isthmus.dev/isthmus/controlplane/admin"
 	"isthmus.dev/isthmus/controlplane/allocate/commit"
 	"isthmus.dev/isthmus/controlplane/platform/backup"
 	"isthmus.dev/isthmus/controlplane/world"
@@ -66,9 +65,9 @@ type Cluster interface {
 // Settings are the stores and defaults that differ between platforms.
 type Settings struct {
 	// Objects are the cluster's services and configuration.
-	Objects admin.Registry
+	Objects Registry
 	// Machines is the registry as enrolled machines change it. It must accept at least their WorkloadEntries.
-	Machines admin.Registry
+	Machines Registry
 	// MachineAddress returns the HOST:PORT at which machines reach the port for proxies. MachineRole says why a role cannot enroll.
 	MachineAddress func(context.Context) (string, error)
 	MachineRole    func(mesh.ProxyKind) error
@@ -101,7 +100,7 @@ type Settings struct {
 	// ClusterDNS is true if this process can resolve the names of Services.
 	ClusterDNS bool
 	// AdminAccess authorizes privileged admin requests that arrive over TCP.
-	AdminAccess admin.Access
+	AdminAccess Access
 	// Backup copies the registry and the data directory; nil if the platform has its own means.
 	Backup func(context.Context) (*backup.Archive, error)
 }

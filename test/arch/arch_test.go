@@ -75,6 +75,8 @@ func TestRulesBite(t *testing.T) {
 		{"wiring is the last to know", "a part", arch.Graph{m + "proxy/health": {m + "proxy"}}, false},
 		{"wiring is the last to know", "a program", arch.Graph{m + "cmd/isthmus-controlplane": {m + "controlplane"}}, true},
 
+		{"the admin API stands above what it serves", "a part", arch.Graph{m + "controlplane/machines": {m + "controlplane/admin"}}, false},
+
 		{"test helpers are for tests", "a package", arch.Graph{m + "controlplane": {m + "trust/spire/spiretest"}}, false},
 		{"test helpers are for tests", "a test kit", arch.Graph{m + "test/kit/meshtest": {m + "trust/spire/spiretest"}}, true},
 
@@ -92,7 +94,7 @@ func TestRulesBite(t *testing.T) {
 		{"only the platforms know a registry", "who writes objects", arch.Graph{m + "controlplane/admin": {m + "discovery/etcd"}}, false},
 		{"only the platforms know a registry", "the wiring", arch.Graph{m + "controlplane": {m + "discovery/etcd"}}, true},
 
-		{"only the wiring chooses a platform", "a part", arch.Graph{m + "controlplane/admin/adminapi": {m + "controlplane/platform/kubernetes"}}, false},
+		{"only the wiring chooses a platform", "a part", arch.Graph{m + "controlplane/admin": {m + "controlplane/platform/kubernetes"}}, false},
 		{"only the wiring chooses a platform", "the wiring", arch.Graph{m + "controlplane": {m + "controlplane/platform/kubernetes"}}, true},
 
 		{"Kubernetes types stop at the edge", "anywhere else", arch.Graph{m + "controlplane/translate": {"istio.io/api/networking/v1"}}, false},

@@ -140,6 +140,14 @@ var Rules = []Rule{
 		},
 	},
 	{
+		Name:      "the admin API stands above what it serves",
+		Reason:    "it imports nearly every part, so a part that imported it could not be read alone",
+		Subjects:  []string{"..."},
+		Except:    []string{"controlplane"},
+		Reach:     Direct,
+		Forbidden: own("controlplane/admin"),
+	},
+	{
 		Name:      "only the platforms know a registry",
 		Reason:    "etcd and Kubernetes are two of them; who writes objects says what it needs of either in an interface of its own",
 		Subjects:  []string{"..."},

@@ -17,7 +17,7 @@ import (
 
 	"isthmus.dev/isthmus/api/rpc/remoteadmin"
 	"isthmus.dev/isthmus/api/rpc/transport"
-	"isthmus.dev/isthmus/controlplane/admin"
+	"isthmus.dev/isthmus/controlplane/platform"
 	"isthmus.dev/isthmus/internal/hint"
 	"isthmus.dev/isthmus/internal/netlisten"
 	"isthmus.dev/isthmus/trust/observer"
@@ -77,7 +77,7 @@ func New(c Config) *Port {
 }
 
 // Address returns HOST:PORT for clients; empty if nothing is served.
-func (p *Port) Address() string { return admin.ClientAddress(p.config.Listen) }
+func (p *Port) Address() string { return platform.ClientAddress(p.config.Listen) }
 
 // Server serves the connections of a listener until ctx ends.
 type Server func(context.Context, net.Listener) error

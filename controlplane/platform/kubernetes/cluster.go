@@ -14,7 +14,6 @@ import (
 
 	"isthmus.dev/isthmus/api/adminpb"
 	"isthmus.dev/isthmus/api/rpc/transport"
-	"isthmus.dev/isthmus/controlplane/admin"
 	"isthmus.dev/isthmus/controlplane/inject/webhook"
 	"isthmus.dev/isthmus/controlplane/platform"
 	"isthmus.dev/isthmus/controlplane/platform/kubernetes/gatewayapi"
@@ -142,7 +141,7 @@ func (c *cluster) Settings() platform.Settings {
 		Objects: handing{c.client.Registry(), c.ClusterDomain, c.stack()}, Allocations: c.allocated, Leap: platform.Leap, Keeper: c.secrets, InheritedLedger: true, FinalDeletion: true,
 		Revision: c.revision, Advanced: func(to uint64) error { return platform.Advance(c.leaders, to) },
 		ClusterDNS: true, MetricsAddress: forwarded(kube.MetricsPort), ExposeMetrics: c.metrics.expose, RaiseFormat: c.raiseFormat,
-		AdminAccess: admin.Access{Review: c.client.ReviewAdmin, Required: !c.WaiveAdminPermission},
+		AdminAccess: platform.Access{Review: c.client.ReviewAdmin, Required: !c.WaiveAdminPermission},
 		SendHealth:  c.machines.sendHealth, Machines: c.client.EntryRegistry(), MachineAddress: c.client.MachineAddress, MachineRole: machineRole,
 		Announce: func(_ context.Context, announcement []byte) error {
 			return c.leaders.Write(announcementFile, announcement)

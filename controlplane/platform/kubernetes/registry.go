@@ -32,7 +32,7 @@ func (h handing) Decode(files []config.File, defaultNamespace string) ([]config.
 	return config.DecodeForKubernetes(files, defaultNamespace)
 }
 
-// Commit implements admin.Registry. There are no new versions yet.
+// Commit implements platform.Registry. There are no new versions yet.
 func (h handing) Commit(ctx context.Context, changes ...config.Change) ([]int64, error) {
 	writes := make([]*adminpb.Write, 0, len(changes))
 	for _, c := range changes {
@@ -47,7 +47,7 @@ func (h handing) Commit(ctx context.Context, changes ...config.Change) ([]int64,
 	return make([]int64, len(changes)), nil
 }
 
-// Delete implements admin.Registry.
+// Delete implements platform.Registry.
 func (h handing) Delete(ctx context.Context, name mesh.ObjectName, expect int64) error {
 	if _, err := h.Get(ctx, name); err != nil {
 		return err

@@ -9,8 +9,8 @@ import (
 	"go.etcd.io/etcd/api/v3/etcdserverpb"
 
 	"isthmus.dev/isthmus/config"
-	"isthmus.dev/isthmus/controlplane/admin"
-	"isthmus.dev/isthmus/controlplane/machines/ownership"
+	"isthmus.dev/isthmus/controlplane/machines/registration"
+	"isthmus.dev/isthmus/controlplane/platform"
 	"isthmus.dev/isthmus/mesh/quota"
 )
 
@@ -43,13 +43,13 @@ func (c *cluster) etcdStatus(ctx context.Context) (*etcdserverpb.StatusResponse,
 
 // unreserved is the registry without the space that is reserved for the administrator.
 type unreserved struct {
-	admin.Registry
+	platform.Registry
 	space func(context.Context) (pool quota.Pool, used int, ok bool)
 }
 
-// Commit implements admin.Registry. The writes that revoke a machine always pass.
+// Commit implements platform.Registry. The writes that revoke a machine always pass.
 func (r unreserved) Commit(ctx context.Context, changes ...config.Change) ([]int64, error) {
-	byMachine := func(c config.Change) bool { return ownership.Of(config.Stored{JSON: c.JSON}).Machine != "" }
+	byMachine := func(c config.Change) bool { return registration.OwnerOf(config.Stored{JSON: c.JSON}).Machine != "" }
 	if i := slices.IndexFunc(changes, byMachine); i >= 0 {
 		pool, used, ok := r.space(ctx)
 		if err := pool.Admit(allMachines, 0, used, 1); ok && err != nil {

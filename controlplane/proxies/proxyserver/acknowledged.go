@@ -29,3 +29,9 @@ func (l *Leader) Acknowledged(s *world.Snapshot, gateway mesh.WorkloadName) bool
 		return state.Len(t) > 0 && (!status.Synced || status.Acked != state.Version(t) || slices.Contains(facts.Behind, t))
 	})
 }
+
+// Plan is what the proxies are served.
+func (l *Leader) Plan() build.Plan { return l.XDS.Plan() }
+
+// Lacks reports whether a sidecar that loads hosts on demand has not loaded one.
+func (l *Leader) Lacks(id mesh.ProxyID, host mesh.Host) bool { return l.XDS.Lacks(id, host) }

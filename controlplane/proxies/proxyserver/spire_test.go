@@ -14,11 +14,13 @@ import (
 	"time"
 
 	"isthmus.dev/isthmus/api/adminpb"
-	"isthmus.dev/isthmus/controlplane/admin/adminapi"
 	"isthmus.dev/isthmus/controlplane/checks"
+	"isthmus.dev/isthmus/controlplane/platform"
+	"isthmus.dev/isthmus/federation"
 	"isthmus.dev/isthmus/internal/hint"
 	"isthmus.dev/isthmus/trust/anchor"
 	"isthmus.dev/isthmus/trust/rotation"
+	"isthmus.dev/isthmus/trust/spire"
 	"isthmus.dev/isthmus/trust/spire/spiretest"
 )
 
@@ -72,13 +74,17 @@ func handshake(client, server *light) error {
 	return errors.Join(err, <-answered)
 }
 
-// TestSPIRE founds a federation whose authority has a SPIRE server, and takes its proxies from one root to another, and back from
+// AdminAPI is the part of the admin API that RotateUnderSPIRE uses. Package admin imports this one, so an external test supplies it.
+type AdminAPI interface {
+	Init(context.Context, *adminpb.InitRequest) (*adminpb.InitResponse, error)
+	TrustStatus(context.Context, *adminpb.TrustStatusRequest) (*adminpb.TrustStatusResponse, error)
+}
+
+// RotateUnderSPIRE founds a federation whose authority has a SPIRE server, and takes its proxies from one root to another, and back from
 // a third, while they connect to each other and SPIRE dies in between.
-func TestSPIRE(t *testing.T) {
+func RotateUnderSPIRE(t *testing.T, newAPI func(platform.State, *federation.Core, *spire.Authority) AdminAPI) {
 	p := startAlone(t)
-	o := adminapi.NewFederation(adminapi.Config{
-		State: p.world, Peers: p.peers, SPIRE: p.SPIRE, Log: p.config.Log, Gateways: func(_ context.Context, given []string) ([]string, error) { return given, nil },
-	})
+	o := newAPI(p.world, p.peers, p.SPIRE)
 	socket := filepath.Join(filepath.Dir(p.config.Socket), "spire.sock")
 	server := spiretest.New(t, "east.fed.test", filepath.Join(p.dir, spireFolder), socket)
 	found := func() error {
@@ -95,7 +101,7 @@ func TestSPIRE(t *testing.T) {
 	if err := found(); err != nil {
 		t.Fatalf("%v, hint %q", err, hint.Of(err))
 	}
-	status, err := adminapi.Trust{Core: p.peers}.TrustStatus(t.Context(), &adminpb.TrustStatusRequest{})
+	status, err := o.TrustStatus(t.Context(), &adminpb.TrustStatusRequest{})
 	if err != nil || status.Clusters[0].Ca != "spire" {
 		t.Errorf("trust status: %v, %v", status.GetClusters(), err)
 	}

@@ -15,7 +15,7 @@ import (
 
 	"golang.org/x/net/netutil"
 
-	"isthmus.dev/isthmus/controlplane/admin"
+	"isthmus.dev/isthmus/controlplane/platform"
 	"isthmus.dev/isthmus/internal/backoff"
 	"isthmus.dev/isthmus/internal/netlisten"
 )
@@ -51,7 +51,7 @@ type Config struct {
 	// Listeners are this replica's sockets and ports. That of Admin must be a Unix socket. Run closes them.
 	Listeners map[Service]net.Listener
 	// Origin has this replica's paths and addresses. Hosts returns the value for its field of that name.
-	Origin admin.Origin
+	Origin platform.Origin
 	Hosts  func() []string
 	// Dial connects to the leader's listener for a protocol. It fails at once while this replica leads.
 	Dial func(ctx context.Context, protocol string) (net.Conn, error)
@@ -73,7 +73,7 @@ func New(c Config) *Forwarder {
 	return f
 }
 
-// Listener returns the listener that the leader's server for a service must use. The RemoteAddr of its connections is a *admin.Origin.
+// Listener returns the listener that the leader's server for a service must use. The RemoteAddr of its connections is a *platform.Origin.
 func (f *Forwarder) Listener(service Service) net.Listener { return f.queues[service] }
 
 // Run accepts this replica's clients until ctx ends.
@@ -136,7 +136,7 @@ func (f *Forwarder) pass(ctx context.Context, service Service, client net.Conn) 
 	f.reject(ctx, service, client)
 }
 
-func (f *Forwarder) originOf(service Service, client net.Conn) (*admin.Origin, error) {
+func (f *Forwarder) originOf(service Service, client net.Conn) (*platform.Origin, error) {
 	origin := f.config.Origin
 	origin.Address = client.RemoteAddr().String()
 	switch service {
@@ -155,7 +155,7 @@ func (f *Forwarder) originOf(service Service, client net.Conn) (*admin.Origin, e
 // originConn tells a server where its client is.
 type originConn struct {
 	net.Conn
-	origin *admin.Origin
+	origin *platform.Origin
 }
 
 func (c originConn) RemoteAddr() net.Addr { return c.origin }

@@ -19,7 +19,7 @@ import (
 	"isthmus.dev/isthmus/api/adminpb"
 	"isthmus.dev/isthmus/api/rpc/adminrpc"
 	"isthmus.dev/isthmus/api/rpc/rpcerror"
-	"isthmus.dev/isthmus/controlplane/admin"
+	"isthmus.dev/isthmus/controlplane/platform"
 	"isthmus.dev/isthmus/internal/exit"
 	"isthmus.dev/isthmus/internal/hint"
 	"isthmus.dev/isthmus/internal/netlisten"
@@ -43,7 +43,7 @@ func start(t *testing.T, name string, dial dial) *replica {
 		listeners[service] = r.clients[service]
 	}
 	r.Forwarder = New(Config{
-		Name: name, Listeners: listeners, Origin: admin.Origin{MetricsSocket: name}, Hosts: func() []string { return []string{name} }, Dial: dial, Log: slog.New(slog.DiscardHandler),
+		Name: name, Listeners: listeners, Origin: platform.Origin{MetricsSocket: name}, Hosts: func() []string { return []string{name} }, Dial: dial, Log: slog.New(slog.DiscardHandler),
 	})
 	ctx, cancel := context.WithCancel(t.Context())
 	var parts sync.WaitGroup
@@ -63,7 +63,7 @@ func connect(q *netlisten.Queue) net.Conn {
 func noLeader(context.Context, string) (net.Conn, error) { return nil, errors.New("no leader") }
 
 // echoed checks that a client's first bytes reach the leader's server and return, and gives the origin that the server saw.
-func echoed(t *testing.T, client net.Conn, server net.Listener) *admin.Origin {
+func echoed(t *testing.T, client net.Conn, server net.Listener) *platform.Origin {
 	t.Helper()
 	go client.Write([]byte("ping"))
 	conn, err := server.Accept()
@@ -74,7 +74,7 @@ func echoed(t *testing.T, client net.Conn, server net.Listener) *admin.Origin {
 	if text, err := io.ReadAll(client); string(text) != "ping" || err != nil {
 		t.Errorf("the client read %q, %v", text, err)
 	}
-	return conn.RemoteAddr().(*admin.Origin)
+	return conn.RemoteAddr().(*platform.Origin)
 }
 
 func TestClientOutlastsAFrozenLeader(t *testing.T) {
@@ -141,7 +141,7 @@ func TestLeaderRejectsInvalidHeaders(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		leader := start(t, "leader", noLeader)
 		follower := start(t, "follower", func(context.Context, string) (net.Conn, error) { return connect(leader.tunnels), nil })
-		for _, h := range []header{{Service: "of a later release", Origin: &admin.Origin{}}, {Service: Admin}} {
+		for _, h := range []header{{Service: "of a later release", Origin: &platform.Origin{}}, {Service: Admin}} {
 			if _, err := follower.openTunnel(t.Context(), h); err == nil {
 				t.Errorf("%+v was confirmed", h)
 			}

@@ -12,7 +12,7 @@ import (
 	"sync"
 	"time"
 
-	"isthmus.dev/isthmus/controlplane/admin"
+	"isthmus.dev/isthmus/controlplane/platform"
 )
 
 // Protocol is the ALPN protocol of a tunnel. The follower sends a header, as JSON after a length of two bytes, and the leader
@@ -23,8 +23,8 @@ const Protocol = "isthmus-forward/1"
 const headerTimeout = 5 * time.Second
 
 type header struct {
-	Service Service       `json:"service"`
-	Origin  *admin.Origin `json:"origin"`
+	Service Service          `json:"service"`
+	Origin  *platform.Origin `json:"origin"`
 }
 
 // openTunnel returns a connection to a server of the leader.

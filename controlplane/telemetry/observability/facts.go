@@ -4,8 +4,8 @@ import (
 	"strings"
 	"time"
 
-	"isthmus.dev/isthmus/controlplane/admin"
 	"isthmus.dev/isthmus/controlplane/platform"
+	"isthmus.dev/isthmus/controlplane/proxies"
 	"isthmus.dev/isthmus/controlplane/proxies/proxyserver"
 	"isthmus.dev/isthmus/controlplane/telemetry/history"
 	"isthmus.dev/isthmus/controlplane/telemetry/selfmetrics"
@@ -50,7 +50,7 @@ func (c *Cluster) facts(exact bool) *selfmetrics.Facts {
 	for _, p := range c.Proxies.Proxies() {
 		if namespace, instance, _ := strings.Cut(p.GetInstance(), "/"); p.GetConnected() {
 			id := mesh.ProxyID{Kind: mesh.ProxyKind(p.GetKind()), Namespace: namespace, Instance: instance}
-			f.Proxies = append(f.Proxies, selfmetrics.Proxy{Kind: id.Kind, Synced: admin.Synced(p), CertificateEnds: c.Proxies.Ledger.End(id)})
+			f.Proxies = append(f.Proxies, selfmetrics.Proxy{Kind: id.Kind, Synced: proxies.Synced(p), CertificateEnds: c.Proxies.Ledger.End(id)})
 		}
 	}
 	return f

@@ -9,7 +9,6 @@ import (
 
 	"isthmus.dev/isthmus/api/adminpb"
 	"isthmus.dev/isthmus/api/tappb"
-	"isthmus.dev/isthmus/controlplane/admin"
 	"isthmus.dev/isthmus/controlplane/telemetry"
 	"isthmus.dev/isthmus/controlplane/telemetry/otlp"
 	"isthmus.dev/isthmus/controlplane/telemetry/promapi"
@@ -113,7 +112,7 @@ func (t *Telemetry) LocalTap() func(context.Context, *tappb.Filter, uint32, func
 }
 
 // MeshTap is how people see those of all clusters; nil: it is not allowed.
-func (t *Telemetry) MeshTap(federation Federation) admin.Tap {
+func (t *Telemetry) MeshTap(federation Federation) tap.Source {
 	if t.Tap == nil {
 		return nil
 	}

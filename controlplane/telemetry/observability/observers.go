@@ -5,15 +5,15 @@ import (
 	"net"
 
 	"isthmus.dev/isthmus/api/rpc/transport"
-	"isthmus.dev/isthmus/controlplane/admin"
+	"isthmus.dev/isthmus/controlplane/platform"
 	"isthmus.dev/isthmus/controlplane/telemetry/jaegerapi"
 	"isthmus.dev/isthmus/controlplane/telemetry/observerport"
 	"isthmus.dev/isthmus/controlplane/telemetry/promapi"
 )
 
 // Observers is what the admin API says of programs elsewhere. Where every address of this machine is listened at, its name is told.
-func (s *Server) Observers() *admin.Observers {
-	return &admin.Observers{Book: s.observers, Address: admin.ClientAddress(s.config.ObserveListen)}
+func (s *Server) Observers() *Observers {
+	return &Observers{Book: s.observers, Address: platform.ClientAddress(s.config.ObserveListen)}
 }
 
 // serveObservers answers programs elsewhere until ctx ends, if they may ask at all. What is asked on this machine does not wait
@@ -44,7 +44,7 @@ type followers struct{}
 
 // HostsOf returns the names of the replica that a client has connected to.
 func (followers) HostsOf(client net.Addr) []string {
-	if origin, ok := client.(*admin.Origin); ok {
+	if origin, ok := client.(*platform.Origin); ok {
 		return origin.Hosts
 	}
 	return nil

@@ -1,4 +1,4 @@
-package adminapi
+package admin
 
 import (
 	"cmp"
@@ -143,7 +143,7 @@ func unix(t time.Time) int64 {
 	return t.Unix()
 }
 
-func moment(unix int64) time.Time {
+func timeOfUnix(unix int64) time.Time {
 	if unix == 0 {
 		return time.Time{}
 	}
@@ -168,7 +168,7 @@ func (r Trust) RotateRoot(ctx context.Context, q *adminpb.RotateRootRequest) (*a
 // beginRotation starts a rotation for the command or for the schedule.
 func (r Trust) beginRotation(ctx context.Context, q *adminpb.RotateRootRequest) (*rotation.Rotation, error) {
 	want := rotation.Rotation{
-		Forced: q.GetForced(), Deadline: moment(q.GetDeadlineUnix()), Soak: cmp.Or(time.Duration(q.GetSoakMs()*float64(time.Millisecond)), defaultSoak),
+		Forced: q.GetForced(), Deadline: timeOfUnix(q.GetDeadlineUnix()), Soak: cmp.Or(time.Duration(q.GetSoakMs()*float64(time.Millisecond)), defaultSoak),
 		KeyID: q.GetKeyId(),
 	}
 	for _, c := range q.GetCanaries() {
@@ -186,7 +186,7 @@ func (r Trust) beginRotation(ctx context.Context, q *adminpb.RotateRootRequest) 
 // ResumeRotation ends a pause.
 func (r Trust) ResumeRotation(ctx context.Context, q *adminpb.ResumeRotationRequest) (*adminpb.ResumeRotationResponse, error) {
 	id := r.present()
-	return &adminpb.ResumeRotationResponse{Id: id}, r.ResumeAs(audit.UserFrom(ctx), moment(q.GetDeadlineUnix()))
+	return &adminpb.ResumeRotationResponse{Id: id}, r.ResumeAs(audit.UserFrom(ctx), timeOfUnix(q.GetDeadlineUnix()))
 }
 
 // AbortRotation undoes the rotation.

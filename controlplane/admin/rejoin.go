@@ -1,4 +1,4 @@
-package adminapi
+package admin
 
 import (
 	"errors"
@@ -12,7 +12,7 @@ import (
 )
 
 // checkRotate returns why the rotation that a token would request could not start.
-func (o *Federation) checkRotate(r *adminpb.CreateTokenRequest) error {
+func (o *Membership) checkRotate(r *adminpb.CreateTokenRequest) error {
 	switch a := o.membership.Authority(); {
 	case !r.GetRotate():
 		return nil
@@ -26,7 +26,7 @@ func (o *Federation) checkRotate(r *adminpb.CreateTokenRequest) error {
 }
 
 // rejoinWarnings announces the root CA rotation that follows this cluster's rejoin.
-func (o *Federation) rejoinWarnings() []string {
+func (o *Membership) rejoinWarnings() []string {
 	self, _ := o.membership.Self()
 	d := o.membership.Roster().Current()
 	if d == nil || !slices.ContainsFunc(d.LostKeys(time.Now()), func(b document.Burnt) bool { return b.Name == self }) {

@@ -1,5 +1,4 @@
-// Package adminapi implements the RPCs that package admin delegates: federation membership, trust and gateway secrets.
-package adminapi
+package admin
 
 import (
 	"context"
@@ -27,8 +26,8 @@ import (
 	"isthmus.dev/isthmus/trust/spire"
 )
 
-// Config of a Federation.
-type Config struct {
+// MembershipConfig is the configuration of a Membership.
+type MembershipConfig struct {
 	State platform.State
 	Peers *federation.Core
 	SPIRE *spire.Authority
@@ -45,19 +44,19 @@ type Config struct {
 	Log                                           *slog.Logger
 }
 
-// Federation answers what a person asks about the federation. It implements admin.Federation.
-type Federation struct {
-	Config
+// Membership answers what a person asks about the federation. It implements Federation.
+type Membership struct {
+	MembershipConfig
 	membership *membership.Membership
 }
 
-// NewFederation returns the membership RPCs.
-func NewFederation(c Config) *Federation {
-	return &Federation{Config: c, membership: c.Peers.Membership()}
+// NewMembership returns the membership RPCs.
+func NewMembership(c MembershipConfig) *Membership {
+	return &Membership{MembershipConfig: c, membership: c.Peers.Membership()}
 }
 
 // Look has the other clusters tell what was counted there.
-func (o *Federation) Look(ctx context.Context) map[mesh.ClusterName]time.Duration {
+func (o *Membership) Look(ctx context.Context) map[mesh.ClusterName]time.Duration {
 	o.Peers.Look(ctx)
 	apart := map[mesh.ClusterName]time.Duration{}
 	for name, told := range o.Peers.Telling() {
@@ -69,7 +68,7 @@ func (o *Federation) Look(ctx context.Context) map[mesh.ClusterName]time.Duratio
 }
 
 // Status says who this control plane is.
-func (o *Federation) Status(context.Context, *adminpb.StatusRequest) (*adminpb.StatusResponse, error) {
+func (o *Membership) Status(context.Context, *adminpb.StatusRequest) (*adminpb.StatusResponse, error) {
 	snapshot := o.State.Snapshot()
 	status := &adminpb.StatusResponse{
 		Ready: snapshot.Ready && snapshot.Trust != nil, Version: version.String(),
@@ -92,17 +91,17 @@ func (o *Federation) Status(context.Context, *adminpb.StatusRequest) (*adminpb.S
 }
 
 // Init founds a federation.
-func (o *Federation) Init(ctx context.Context, r *adminpb.InitRequest) (*adminpb.InitResponse, error) {
+func (o *Membership) Init(ctx context.Context, r *adminpb.InitRequest) (*adminpb.InitResponse, error) {
 	return o.found(ctx, r, false)
 }
 
 // InitUnattended is Init for a caller that cannot show the passphrase. The first backup generates another one.
-func (o *Federation) InitUnattended(ctx context.Context, r *adminpb.InitRequest) error {
+func (o *Membership) InitUnattended(ctx context.Context, r *adminpb.InitRequest) error {
 	_, err := o.found(ctx, r, true)
 	return err
 }
 
-func (o *Federation) found(ctx context.Context, r *adminpb.InitRequest, unattended bool) (*adminpb.InitResponse, error) {
+func (o *Membership) found(ctx context.Context, r *adminpb.InitRequest, unattended bool) (*adminpb.InitResponse, error) {
 	request := membership.FoundRequest{
 		Cluster: mesh.ClusterName(r.GetCluster()), Federation: mesh.FederationName(r.GetFederation()),
 		Region: r.GetRegion(), Gateways: r.GetGateways(), Passphrase: r.GetPassphrase(),
@@ -129,7 +128,7 @@ func (o *Federation) found(ctx context.Context, r *adminpb.InitRequest, unattend
 }
 
 // CreateToken makes a token for one more cluster, or for a member to join again.
-func (o *Federation) CreateToken(ctx context.Context, r *adminpb.CreateTokenRequest) (*adminpb.CreateTokenResponse, error) {
+func (o *Membership) CreateToken(ctx context.Context, r *adminpb.CreateTokenRequest) (*adminpb.CreateTokenResponse, error) {
 	if err := o.checkRotate(r); err != nil {
 		return nil, err
 	}
@@ -146,7 +145,7 @@ func (o *Federation) CreateToken(ctx context.Context, r *adminpb.CreateTokenRequ
 }
 
 // catalogues are what each cluster exports, as far as this one has it.
-func (o *Federation) catalogues(now time.Time, heard map[mesh.ClusterName]federation.Verdict) map[mesh.ClusterName]*adminpb.Catalogue {
+func (o *Membership) catalogues(now time.Time, heard map[mesh.ClusterName]federation.Verdict) map[mesh.ClusterName]*adminpb.Catalogue {
 	own := &adminpb.Catalogue{}
 	for _, s := range o.State.Snapshot().Services.All() {
 		if s.Export != nil {
@@ -164,7 +163,7 @@ func (o *Federation) catalogues(now time.Time, heard map[mesh.ClusterName]federa
 }
 
 // ListTokens lists the tokens of the authority.
-func (o *Federation) ListTokens(context.Context, *adminpb.ListTokensRequest) (*adminpb.ListTokensResponse, error) {
+func (o *Membership) ListTokens(context.Context, *adminpb.ListTokensRequest) (*adminpb.ListTokensResponse, error) {
 	out := &adminpb.ListTokensResponse{}
 	for _, t := range o.membership.Tokens().List() {
 		out.Tokens = append(out.Tokens, &adminpb.TokenInfo{
@@ -175,7 +174,7 @@ func (o *Federation) ListTokens(context.Context, *adminpb.ListTokensRequest) (*a
 }
 
 // TokenCreators returns the credential that created each open join token, by the token's ID.
-func (o *Federation) TokenCreators() map[string]string {
+func (o *Membership) TokenCreators() map[string]string {
 	creators := map[string]string{}
 	for _, t := range o.membership.Tokens().List() {
 		if t.State == "open" {
@@ -186,13 +185,13 @@ func (o *Federation) TokenCreators() map[string]string {
 }
 
 // RevokeToken ends open tokens by id or cluster.
-func (o *Federation) RevokeToken(ctx context.Context, r *adminpb.RevokeTokenRequest) (*adminpb.RevokeTokenResponse, error) {
+func (o *Membership) RevokeToken(ctx context.Context, r *adminpb.RevokeTokenRequest) (*adminpb.RevokeTokenResponse, error) {
 	n, err := o.membership.Tokens().RevokeAs(audit.UserFrom(ctx), r.GetId())
 	return &adminpb.RevokeTokenResponse{Revoked: int32(n)}, err
 }
 
 // Join redeems a token and returns when proxies can be served.
-func (o *Federation) Join(ctx context.Context, r *adminpb.JoinRequest) (*adminpb.JoinResponse, error) {
+func (o *Membership) Join(ctx context.Context, r *adminpb.JoinRequest) (*adminpb.JoinResponse, error) {
 	start := time.Now()
 	if err := o.adoptFor(ctx, r); err != nil {
 		return nil, err
@@ -230,7 +229,7 @@ func (o *Federation) Join(ctx context.Context, r *adminpb.JoinRequest) (*adminpb
 }
 
 // pathWarnings names the members with which this cluster shares no IP family.
-func (o *Federation) pathWarnings() (out []string) {
+func (o *Membership) pathWarnings() (out []string) {
 	for _, check := range o.Peers.Checks() {
 		if check.ID == "ip-family" {
 			out = append(out, check.Message+"; "+check.Hint)
@@ -240,7 +239,7 @@ func (o *Federation) pathWarnings() (out []string) {
 }
 
 // awaitGateways returns this cluster's gateway addresses. Unless noWait is set, it retries until ctx ends while they are unknown.
-func (o *Federation) awaitGateways(ctx context.Context, given []string, noWait bool) ([]string, error) {
+func (o *Membership) awaitGateways(ctx context.Context, given []string, noWait bool) ([]string, error) {
 	for {
 		addresses, err := o.Gateways(ctx, given)
 		if noWait || hint.CodeOf(err) != platform.CodeNoGatewayAddress || !backoff.Sleep(ctx, 200*time.Millisecond) {
@@ -250,7 +249,7 @@ func (o *Federation) awaitGateways(ctx context.Context, given []string, noWait b
 }
 
 // serving waits until the new membership has reached the state that proxies are served from.
-func (o *Federation) serving(ctx context.Context) error {
+func (o *Membership) serving(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, 10*time.Second)
 	defer cancel()
 	for range o.State.Watch(ctx) {
@@ -262,7 +261,7 @@ func (o *Federation) serving(ctx context.Context) error {
 }
 
 // Leave ends this cluster's membership.
-func (o *Federation) Leave(ctx context.Context, q *adminpb.LeaveRequest) (*adminpb.LeaveResponse, error) {
+func (o *Membership) Leave(ctx context.Context, q *adminpb.LeaveRequest) (*adminpb.LeaveResponse, error) {
 	until, err := o.Peers.Leave(ctx, q.GetLocal())
 	if err != nil || until.IsZero() {
 		return &adminpb.LeaveResponse{}, err
@@ -285,7 +284,7 @@ func observing(told map[mesh.ClusterName]stream.Status) *adminpb.Observing {
 
 // ListClusters lists the members in the order of their admission: the document says who belongs, streams and gossip
 // say who lives.
-func (o *Federation) ListClusters(context.Context, *adminpb.ListClustersRequest) (*adminpb.ListClustersResponse, error) {
+func (o *Membership) ListClusters(context.Context, *adminpb.ListClustersRequest) (*adminpb.ListClustersResponse, error) {
 	trust := o.Peers.Addresses().Trust()
 	if trust == nil {
 		return &adminpb.ListClustersResponse{}, nil
@@ -313,7 +312,7 @@ func (o *Federation) ListClusters(context.Context, *adminpb.ListClustersRequest)
 }
 
 // clusters are the members without what changes all the time.
-func (o *Federation) clusters(trust *mesh.Trust, heard map[mesh.ClusterName]federation.Verdict) *adminpb.ListClustersResponse {
+func (o *Membership) clusters(trust *mesh.Trust, heard map[mesh.ClusterName]federation.Verdict) *adminpb.ListClustersResponse {
 	out, blocked, reports := &adminpb.ListClustersResponse{}, o.membership.Roster().Blocked(), o.Peers.Reports()
 	drained := clusterdrain.Members(o.State.Snapshot())
 	for _, member := range o.membership.Roster().Current().Members { // who is blocked is not in trust

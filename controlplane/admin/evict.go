@@ -1,4 +1,4 @@
-package adminapi
+package admin
 
 import (
 	"cmp"
@@ -23,7 +23,7 @@ const stateBlocked = "blocked"
 const lookAgain = 50 * time.Millisecond
 
 // EvictCluster evicts a member, and waits until everybody denies it. For a cluster that is already evicted, it does what is left.
-func (o *Federation) EvictCluster(ctx context.Context, r *adminpb.EvictClusterRequest) (*adminpb.EvictClusterResponse, error) {
+func (o *Membership) EvictCluster(ctx context.Context, r *adminpb.EvictClusterRequest) (*adminpb.EvictClusterResponse, error) {
 	e, err := o.membership.BeginEviction(audit.UserFrom(ctx), mesh.ClusterName(r.GetCluster()), r.GetReason())
 	if err == nil && r.GetShown() {
 		err = o.membership.PassphraseShown()
@@ -67,7 +67,7 @@ func (o *Federation) EvictCluster(ctx context.Context, r *adminpb.EvictClusterRe
 
 // forceRotation replaces the root CA whose key an evicted cluster has had, and describes the outcome. The schedule repeats
 // an attempt that fails.
-func (o *Federation) forceRotation(ctx context.Context, evicted mesh.ClusterName) string {
+func (o *Membership) forceRotation(ctx context.Context, evicted mesh.ClusterName) string {
 	exposed := membership.Exposure{Cluster: evicted, Root: true}
 	if err := (scheduled{Trust{Core: o.Peers}}).Force(ctx); err != nil {
 		return fmt.Sprintf("%s; the forced rotation starts as soon as it can: %v; %s", exposed, err, cmp.Or(hint.Of(err), "see isthmus check"))
@@ -77,7 +77,7 @@ func (o *Federation) forceRotation(ctx context.Context, evicted mesh.ClusterName
 }
 
 // BlockCluster ends this cluster's dealings with another, or takes them up again.
-func (o *Federation) BlockCluster(ctx context.Context, r *adminpb.BlockClusterRequest) (*adminpb.BlockClusterResponse, error) {
+func (o *Membership) BlockCluster(ctx context.Context, r *adminpb.BlockClusterRequest) (*adminpb.BlockClusterResponse, error) {
 	name := mesh.ClusterName(r.GetCluster())
 	if r.GetUnblock() {
 		err := o.membership.Unblock(name)
@@ -102,7 +102,7 @@ func (o *Federation) BlockCluster(ctx context.Context, r *adminpb.BlockClusterRe
 }
 
 // GrantNamespaces lets a member export from more namespaces, or from fewer.
-func (o *Federation) GrantNamespaces(ctx context.Context, r *adminpb.GrantNamespacesRequest) (*adminpb.GrantNamespacesResponse, error) {
+func (o *Membership) GrantNamespaces(ctx context.Context, r *adminpb.GrantNamespacesRequest) (*adminpb.GrantNamespacesResponse, error) {
 	now, err := o.membership.GrantAs(audit.UserFrom(ctx), mesh.ClusterName(r.GetCluster()), r.GetNamespaces(), r.GetTakeBack())
 	return &adminpb.GrantNamespacesResponse{Namespaces: now}, err
 }
@@ -122,7 +122,7 @@ func settled(ctx context.Context, waitMs int64, look func() []*adminpb.StillTrus
 
 // trusting are those who may take for members whom the document v has removed: clusters that have not reported on it or a
 // newer one, and of the others proxies.
-func (o *Federation) trusting(v document.Version) []*adminpb.StillTrusting {
+func (o *Membership) trusting(v document.Version) []*adminpb.StillTrusting {
 	out, reports := o.outdated(), o.Peers.Reports()
 	self, _ := o.membership.Self()
 	for _, m := range o.membership.Roster().Current().Members {
@@ -139,7 +139,7 @@ func (o *Federation) trusting(v document.Version) []*adminpb.StillTrusting {
 }
 
 // outdated are this cluster's proxies whose Envoys may verify by members that are none any more, or are blocked.
-func (o *Federation) outdated() []*adminpb.StillTrusting {
+func (o *Membership) outdated() []*adminpb.StillTrusting {
 	self, _ := o.membership.Self()
 	return still(self, o.Progress().Outdated)
 }

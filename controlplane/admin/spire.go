@@ -1,4 +1,4 @@
-package adminapi
+package admin
 
 import (
 	"context"
@@ -14,13 +14,13 @@ import (
 )
 
 // delegates reports whether a new membership gets an intermediate CA for SPIRE. A member that rejoins keeps the kind that it has.
-func (o *Federation) delegates(socket string) bool {
+func (o *Membership) delegates(socket string) bool {
 	_, member := o.membership.Self()
 	return socket != "" || o.OwnSPIRE && !member
 }
 
 // adopt makes sure that the SPIRE server at a socket will sign for this cluster, before anything is founded or joined.
-func (o *Federation) adopt(ctx context.Context, socket string, c mesh.ClusterName, f mesh.FederationName) error {
+func (o *Membership) adopt(ctx context.Context, socket string, c mesh.ClusterName, f mesh.FederationName) error {
 	if socket == "" {
 		return nil
 	}
@@ -44,7 +44,7 @@ func (o *Federation) adopt(ctx context.Context, socket string, c mesh.ClusterNam
 }
 
 // adoptFor is adopt for the cluster that a token admits.
-func (o *Federation) adoptFor(ctx context.Context, r *adminpb.JoinRequest) error {
+func (o *Membership) adoptFor(ctx context.Context, r *adminpb.JoinRequest) error {
 	if r.GetSpireSocket() == "" {
 		return nil
 	}
@@ -59,7 +59,7 @@ func (o *Federation) adoptFor(ctx context.Context, r *adminpb.JoinRequest) error
 }
 
 // followed waits until SPIRE, if it is to sign, does so below the intermediate that the federation has given.
-func (o *Federation) followed(ctx context.Context) error {
+func (o *Membership) followed(ctx context.Context) error {
 	if o.membership.Delegation() == nil {
 		return nil
 	}

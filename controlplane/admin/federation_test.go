@@ -1,4 +1,4 @@
-package adminapi
+package admin
 
 import (
 	"context"
@@ -20,7 +20,7 @@ func TestOnlyValidRequestsWaitForTheGatewayAddress(t *testing.T) {
 			t.Fatal(err)
 		}
 		queries := 0
-		f := &Federation{membership: m, Config: Config{Gateways: func(context.Context, []string) ([]string, error) {
+		f := &Membership{membership: m, MembershipConfig: MembershipConfig{Gateways: func(context.Context, []string) ([]string, error) {
 			if queries++; queries < 5 {
 				return nil, hint.Code(errors.New("no address yet"), platform.CodeNoGatewayAddress)
 			}

@@ -1,4 +1,4 @@
-package adminapi
+package admin
 
 import (
 	"context"
@@ -20,7 +20,7 @@ const recordEvery = 10 * time.Second
 
 // Recorder records what the admin API would report, so that it can answer about the past hour.
 type Recorder struct {
-	Federation *Federation
+	Federation *Membership
 	// Proxies lists the proxies; ProxiesChanged signals when one connects, disconnects or rejects its configuration.
 	Proxies        func() []*adminpb.Proxy
 	ProxiesChanged func(context.Context) <-chan struct{}
@@ -99,7 +99,7 @@ func (r *Recorder) proxyList(s *world.Snapshot) []byte {
 }
 
 // heard returns the verdicts on the other members.
-func (o *Federation) heard() map[mesh.ClusterName]federation.Verdict {
+func (o *Membership) heard() map[mesh.ClusterName]federation.Verdict {
 	heard := map[mesh.ClusterName]federation.Verdict{}
 	for _, p := range o.Peers.Verdicts() {
 		heard[p.Name] = p

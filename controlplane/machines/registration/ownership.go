@@ -1,5 +1,4 @@
-// Package ownership records in a WorkloadEntry's annotations which machine has registered it, and decides who may replace an entry.
-package ownership
+package registration
 
 import (
 	"encoding/json"
@@ -13,6 +12,8 @@ import (
 	"isthmus.dev/isthmus/mesh"
 )
 
+// This file records in a WorkloadEntry's annotations which machine has registered it, and decides who may replace an entry.
+
 // AnnotationAdopted marks an entry that a user wrote. Its machine never changes its spec or deletes it.
 const AnnotationAdopted = "isthmus.dev/adopted"
 
@@ -25,8 +26,8 @@ type Owner struct {
 	Adopted             bool
 }
 
-// Of returns the owner of a WorkloadEntry.
-func Of(stored config.Stored) Owner {
+// OwnerOf returns the owner of a WorkloadEntry.
+func OwnerOf(stored config.Stored) Owner {
 	var object struct {
 		Metadata struct{ Annotations map[string]string }
 	}
@@ -38,7 +39,7 @@ func Of(stored config.Stored) Owner {
 // Claim returns the write that registers the entry wanted for an owner. stored has the entry's name, and version 0 if it does not exist.
 // A user's entry is adopted if it describes the same workload.
 func Claim(stored config.Stored, wanted []byte, owner Owner) (config.Change, error) {
-	have := Of(stored)
+	have := OwnerOf(stored)
 	taken := func(fix, why string, args ...any) (config.Change, error) {
 		err := status.Errorf(codes.AlreadyExists, "%s already exists and %s", stored.Name, fmt.Sprintf(why, args...))
 		return config.Change{}, hint.Wrap(hint.Code(err, "already_exists"), fix)
@@ -67,14 +68,14 @@ func Claim(stored config.Stored, wanted []byte, owner Owner) (config.Change, err
 
 // Attribute returns the write of a new object of any kind, annotated with the machine that creates it.
 func Attribute(change config.Change, machine string) (config.Change, error) {
-	owner := Of(config.Stored{JSON: change.JSON})
+	owner := OwnerOf(config.Stored{JSON: change.JSON})
 	owner.Machine = machine
 	return annotate(config.Stored{Name: change.Name}, change.JSON, owner)
 }
 
 // Release returns the write that ends a machine's registration.
 func Release(stored config.Stored) (config.Change, error) {
-	if Of(stored).Adopted {
+	if OwnerOf(stored).Adopted {
 		return annotate(stored, stored.JSON, Owner{})
 	}
 	return config.Change{Name: stored.Name, Expect: stored.Version}, nil

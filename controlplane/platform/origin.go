@@ -1,14 +1,8 @@
-package admin
+package platform
 
 import (
-	"cmp"
-	"context"
 	"net"
 	"os"
-
-	"google.golang.org/grpc/peer"
-
-	"isthmus.dev/isthmus/api/adminpb"
 )
 
 // Origin describes a client and the control-plane replica that it has connected to, which need not be the leader.
@@ -34,30 +28,6 @@ func (*Origin) Network() string { return "replica" }
 
 // String implements net.Addr.
 func (o *Origin) String() string { return o.Address }
-
-// originOf returns nil unless the request's connection has an Origin.
-func originOf(ctx context.Context) *Origin {
-	p, ok := peer.FromContext(ctx)
-	if !ok {
-		return nil
-	}
-	origin, _ := p.Addr.(*Origin)
-	return origin
-}
-
-// localize replaces the leader's paths and addresses in a response by those of the client's replica.
-func (o *Origin) localize(response any) {
-	switch r := response.(type) {
-	case *adminpb.StatusResponse:
-		r.WorkloadSocket, r.MetricsSocket = o.WorkloadSocket, o.MetricsSocket
-	case *adminpb.RegisterWorkloadResponse:
-		r.WorkloadSocket = o.WorkloadSocket
-	case *adminpb.ListAdminCredentialsResponse:
-		r.Address = cmp.Or(o.AdminAddress, r.Address)
-	case *adminpb.IssueCredentialResponse:
-		r.Address = cmp.Or(o.ObserveAddress, r.Address)
-	}
-}
 
 // ClientAddress returns the HOST:PORT at which clients reach a listener: listen, with the machine's name in place of a wildcard.
 func ClientAddress(listen string) string {
