@@ -109,7 +109,7 @@ var Rules = []Rule{
 		Forbidden: func(_, path string) bool {
 			return isOwn(path) && !matchesAny(relative(path), vocabulary) &&
 				!matchesAny(relative(path), []string{
-					"api/...", "trust/...", "mesh/limits",
+					"api/...", "trust/...", "mesh/health", "mesh/limits",
 					"internal/atomicfile", "internal/backoff", "internal/hint", "internal/incluster", "internal/textfile",
 				})
 		},
