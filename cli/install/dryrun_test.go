@@ -12,8 +12,8 @@ import (
 	"testing"
 
 	"isthmus.dev/isthmus/api/adminpb"
+	"isthmus.dev/isthmus/cli/command"
 	"isthmus.dev/isthmus/cli/kubelist"
-	"isthmus.dev/isthmus/discovery/kube"
 )
 
 // listingPlatform lists objects over HTTP, with the client that the CLI uses.
@@ -57,12 +57,12 @@ func (p *platform) dryRun(t *testing.T, args ...string) (stdout, stderr string, 
 	if err := os.WriteFile(kubeconfig, fmt.Appendf(nil, text, server.URL), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	api, err := kube.Open(kube.Config{Kubeconfig: kubeconfig})
+	api, err := kubelist.Open(command.Kubernetes{Kubeconfig: kubeconfig})
 	if err != nil {
 		t.Fatal(err)
 	}
 	args, before := append([]string{"upgrade", "--dry-run"}, args...), len(p.applied)
-	stdout, stderr, code = run(t, listingPlatform{p, kubelist.Client{Client: api}}, args...)
+	stdout, stderr, code = run(t, listingPlatform{p, api}, args...)
 	if len(p.applied) != before || p.pruned || p.patched {
 		t.Errorf("isthmus %q changed the cluster", args)
 	}

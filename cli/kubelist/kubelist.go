@@ -14,7 +14,8 @@ import (
 	"k8s.io/apimachinery/pkg/runtime/schema"
 
 	"isthmus.dev/isthmus/cli/command"
-	"isthmus.dev/isthmus/discovery/kube"
+	"isthmus.dev/isthmus/cli/kube"
+	"isthmus.dev/isthmus/discovery/kube/apiserver"
 )
 
 // versions are tried in order, because another project may have installed an older CRD.
@@ -25,6 +26,12 @@ type Client struct {
 	*kube.Client
 	// At selects the same cluster.
 	At command.Kubernetes
+}
+
+// Open prepares a client of a cluster. It sends no request.
+func Open(at command.Kubernetes) (Client, error) {
+	api, err := kube.Open(apiserver.Config{Kubeconfig: at.Kubeconfig, Context: at.Context})
+	return Client{Client: api, At: at}, err
 }
 
 // List visits the objects of a resource, PLURAL[.GROUP], in all namespaces. A resource without a CRD has none.

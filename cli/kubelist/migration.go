@@ -20,7 +20,7 @@ import (
 	"isthmus.dev/isthmus/config"
 	"isthmus.dev/isthmus/config/istio"
 	"isthmus.dev/isthmus/controlplane/analyze"
-	"isthmus.dev/isthmus/discovery/kube"
+	registry "isthmus.dev/isthmus/discovery/kube"
 	"isthmus.dev/isthmus/mesh"
 	"isthmus.dev/isthmus/rule/guard"
 )
@@ -58,7 +58,7 @@ func (c Client) Migration(ctx context.Context, istioNamespaces []string, domain 
 
 // inventory lists what a plan needs. A resource that the cluster does not serve has no objects.
 func (c Client) inventory(ctx context.Context) (istio.Inventory, error) {
-	all, domain, err := kube.Scope(ctx, c.Client)
+	all, domain, err := c.Scope(ctx)
 	out := istio.Inventory{ClusterDomain: string(domain)}
 	if err != nil {
 		return out, err
@@ -116,9 +116,9 @@ func MigrationOf(inventory istio.Inventory) migrate.Input {
 		return o["kind"] != "Pod" && o["kind"] != config.KindWorkloadEntry
 	})
 	return migrate.Input{
-		InCluster: true, Objects: inventory.Objects, Denied: inventory.Denied, ClusterDomain: domain, Pods: kube.ContentsOf(pods, domain).Meshed,
+		InCluster: true, Objects: inventory.Objects, Denied: inventory.Denied, ClusterDomain: domain, Pods: registry.ContentsOf(pods, domain).Meshed,
 		Analyze: func(objects []map[string]any, settings map[string]any) []mesh.Finding {
-			after := kube.ContentsOf(append(slices.Clip(objects), settings), domain)
+			after := registry.ContentsOf(append(slices.Clip(objects), settings), domain)
 			reported := slices.DeleteFunc(after.Reported, func(f mesh.Finding) bool { return !slices.Contains(outlasting, f.Code) })
 			return append(analyze.Cluster{Updates: after.Updates, Reported: reported}.Findings(""), analyze.Differences(after.Updates)...)
 		},
@@ -127,7 +127,7 @@ func MigrationOf(inventory istio.Inventory) migrate.Input {
 
 // DenyingPlaintext implements command.PolicyReader.
 func (c Client) DenyingPlaintext(ctx context.Context) ([]mesh.Finding, error) {
-	read, err := c.Read(ctx, "")
+	read, err := c.Read(ctx, "", "")
 	if err != nil {
 		return nil, err
 	}
@@ -141,7 +141,7 @@ func CompiledPods(objects []map[string]any) (out []config.Object) {
 	var plain []map[string]any
 	text, _ := json.Marshal(pods) // decoded JSON always encodes
 	_ = json.Unmarshal(text, &plain)
-	for _, u := range kube.ContentsOf(plain, "").Updates {
+	for _, u := range registry.ContentsOf(plain, "").Updates {
 		if set, ok := u.(mesh.SetWorkload); ok {
 			out = append(out, config.Object{Kind: "Pod", Namespace: set.Workload.Name.Namespace, Name: set.Workload.Name.Name, Value: set.Workload})
 		}

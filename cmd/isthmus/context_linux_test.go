@@ -11,8 +11,8 @@ import (
 	"testing"
 
 	"isthmus.dev/isthmus/cli"
+	"isthmus.dev/isthmus/cli/command"
 	"isthmus.dev/isthmus/cli/kubelist"
-	"isthmus.dev/isthmus/discovery/kube"
 	"isthmus.dev/isthmus/internal/exit"
 )
 
@@ -101,12 +101,12 @@ func TestFindPodPrefersUsualNamespacesAndNeedsThePort(t *testing.T) {
 		}))
 		defer server.Close()
 		useContext(t, server.URL)
-		api, err := kube.Open(kube.Config{})
+		api, err := kubelist.Open(command.Kubernetes{})
 		if err != nil {
 			t.Fatal(err)
 		}
 		for app, want := range map[string]string{"prometheus": "monitoring/server", "kiali": "/"} {
-			namespace, name, err := kubelist.Client{Client: api}.FindPod(t.Context(), "", app, 9090)
+			namespace, name, err := api.FindPod(t.Context(), "", app, 9090)
 			if err != nil || namespace+"/"+name != want {
 				t.Errorf("%s, allowed everywhere %v: found %s/%s, %v; want %s", app, everywhere, namespace, name, err, want)
 			}

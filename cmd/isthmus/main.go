@@ -19,7 +19,6 @@ import (
 	"isthmus.dev/isthmus/cli/observe"
 	"isthmus.dev/isthmus/cli/resource"
 	"isthmus.dev/isthmus/controlplane/analyze"
-	"isthmus.dev/isthmus/discovery/kube"
 	"isthmus.dev/isthmus/mesh"
 )
 
@@ -53,10 +52,7 @@ func cliConfig() cli.Config {
 			Analyze: analyze.Alone, Differences: analyze.Differences, Kubernetes: readCluster, Pods: kubelist.CompiledPods, Migration: readMigration,
 		},
 		BugReport: bugreport.Config{Kubernetes: kubelist.Raw, DemoLogs: demoLogs, Root: "/"},
-		Platform: func(at command.Kubernetes) (command.Platform, error) {
-			api, err := kube.Open(kube.Config{Kubeconfig: at.Kubeconfig, Context: at.Context})
-			return kubelist.Client{Client: api, At: at}, err
-		},
+		Platform:  func(at command.Kubernetes) (command.Platform, error) { return kubelist.Open(at) },
 		Commands: []func(*command.Globals) *cobra.Command{
 			dashboardCommand, vizCommand, inject.Command, inject.UninjectCommand, workloadCommand, demoCommand,
 		},
@@ -64,20 +60,20 @@ func cliConfig() cli.Config {
 }
 
 func readMigration(ctx context.Context, from command.Kubernetes, istioNamespaces []string, domain mesh.ClusterDomain) (migrate.Input, error) {
-	api, err := kube.Open(kube.Config{Kubeconfig: from.Kubeconfig, Context: from.Context})
+	api, err := kubelist.Open(from)
 	if err != nil {
 		return migrate.Input{}, err
 	}
-	return kubelist.Client{Client: api, At: from}.Migration(ctx, istioNamespaces, domain)
+	return api.Migration(ctx, istioNamespaces, domain)
 }
 
 // readCluster reads a Kubernetes cluster for isthmus analyze.
 func readCluster(ctx context.Context, from command.Kubernetes, namespace string, domain mesh.ClusterDomain) (*resource.Cluster, error) {
-	api, err := kube.Open(kube.Config{Kubeconfig: from.Kubeconfig, Context: from.Context})
+	api, err := kubelist.Open(from)
 	if err != nil {
 		return nil, err
 	}
-	read, err := api.ReadWithDomain(ctx, namespace, domain)
+	read, err := api.Read(ctx, namespace, domain)
 	if err != nil {
 		return nil, err
 	}
@@ -85,7 +81,7 @@ func readCluster(ctx context.Context, from command.Kubernetes, namespace string,
 	out := &resource.Cluster{
 		Objects: read.Objects, Domain: read.ClusterDomain, Stack: read.IPStack, Findings: cluster.Findings, Planned: cluster.Planned,
 	}
-	out.Istio = kubelist.Client{Client: api, At: from}.IstioConfiguration
+	out.Istio = api.IstioConfiguration
 	if read.Namespace != "" {
 		out.Limits = append(out.Limits, "no permission to list other namespaces: references to them are not checked")
 	}

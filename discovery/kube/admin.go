@@ -29,7 +29,7 @@ const (
 // the control plane decides whether a request needs them.
 func (c *Client) AdminIdentity(ctx context.Context) (user, token string) {
 	var self authenticationv1.SelfSubjectReview
-	if c.apis[authenticationv1.SchemeGroupVersion].Post().Resource("selfsubjectreviews").Body(&authenticationv1.SelfSubjectReview{}).Do(ctx).Into(&self) == nil {
+	if c.server.API(authenticationv1.SchemeGroupVersion).Post().Resource("selfsubjectreviews").Body(&authenticationv1.SelfSubjectReview{}).Do(ctx).Into(&self) == nil {
 		user = self.Status.UserInfo.Username
 	}
 	return user, c.adminToken(ctx)
@@ -42,7 +42,7 @@ func (c *Client) adminToken(ctx context.Context) string {
 		"metadata": map[string]any{"name": adminAccount},
 		"spec":     map[string]any{"audiences": []any{adminAudience}, "expirationSeconds": int64(adminTokenSeconds)},
 	}}
-	accounts := c.dynamic.Resource(corev1.SchemeGroupVersion.WithResource("serviceaccounts")).Namespace(mesh.SystemNamespace)
+	accounts := c.server.Dynamic.Resource(corev1.SchemeGroupVersion.WithResource("serviceaccounts")).Namespace(mesh.SystemNamespace)
 	issued, err := accounts.Create(ctx, request, metav1.CreateOptions{}, "token")
 	if err != nil {
 		return ""
@@ -55,7 +55,7 @@ func (c *Client) adminToken(ctx context.Context) string {
 func (c *Client) ReviewAdmin(ctx context.Context, token string) (string, error) {
 	request := &authenticationv1.TokenReview{Spec: authenticationv1.TokenReviewSpec{Token: token, Audiences: []string{adminAudience}}}
 	var review authenticationv1.TokenReview
-	if err := c.apis[authenticationv1.SchemeGroupVersion].Post().Resource("tokenreviews").Body(request).Do(ctx).Into(&review); err != nil {
+	if err := c.server.API(authenticationv1.SchemeGroupVersion).Post().Resource("tokenreviews").Body(request).Do(ctx).Into(&review); err != nil {
 		return "", fmt.Errorf("the TokenReview of the admin token failed: %w", err)
 	}
 	account := "system:serviceaccount:" + mesh.SystemNamespace + ":" + adminAccount

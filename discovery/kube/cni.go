@@ -21,23 +21,23 @@ const cniNamespaceAnnotation = "isthmus.dev/cni-namespace"
 // cniNamespace returns the namespace of the CNI node agents, or "" if the plugin is disabled.
 func (c *Client) cniNamespace(ctx context.Context) (string, error) {
 	var config admissionregistrationv1.MutatingWebhookConfiguration
-	err := c.apis[admissionregistrationv1.SchemeGroupVersion].Get().Resource("mutatingwebhookconfigurations").Name(webhookName).Do(ctx).Into(&config)
+	err := c.server.API(admissionregistrationv1.SchemeGroupVersion).Get().Resource("mutatingwebhookconfigurations").Name(WebhookName).Do(ctx).Into(&config)
 	if err != nil && !apierrors.IsNotFound(err) {
-		return "", explain(err, c.connection.Host, "get the injection webhook of "+mesh.SystemNamespace)
+		return "", c.server.Explain(err, "get the injection webhook of "+mesh.SystemNamespace)
 	}
 	return config.Annotations[cniNamespaceAnnotation], nil
 }
 
 // lookCNI reports whether every node has a ready CNI node agent. It replaces the check of the namespaces' Pod Security levels.
 func (c *Client) lookCNI(ctx context.Context, namespace string) (health.Check, error) {
-	daemonSets := c.dynamic.Resource(schema.GroupVersionResource{Group: "apps", Version: "v1", Resource: "daemonsets"})
+	daemonSets := c.server.Dynamic.Resource(schema.GroupVersionResource{Group: "apps", Version: "v1", Resource: "daemonsets"})
 	name := "DaemonSet " + namespace + "/" + mesh.CNIDaemonSet
 	set, err := daemonSets.Namespace(namespace).Get(ctx, mesh.CNIDaemonSet, metav1.GetOptions{})
 	if apierrors.IsNotFound(err) {
 		return health.Check{ID: "pod-security", Status: health.Fail, Message: "new pods with a sidecar cannot start, because they wait for the CNI plugin and " + name + " is missing",
 			Hint: "restore it with isthmus upgrade or helm upgrade"}, nil
 	} else if err != nil {
-		return health.Check{}, explain(err, c.connection.Host, "get "+name)
+		return health.Check{}, c.server.Explain(err, "get "+name)
 	}
 	ready, _, _ := unstructured.NestedInt64(set.Object, "status", "numberReady")
 	nodes, _, _ := unstructured.NestedInt64(set.Object, "status", "desiredNumberScheduled")

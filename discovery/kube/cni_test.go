@@ -27,7 +27,7 @@ func TestPodSecurityCheckReportsTheCNIPlugin(t *testing.T) {
 		server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 			w.Header().Set("Content-Type", "application/json")
 			switch {
-			case strings.HasSuffix(r.URL.Path, "/mutatingwebhookconfigurations/"+webhookName):
+			case strings.HasSuffix(r.URL.Path, "/mutatingwebhookconfigurations/"+WebhookName):
 				io.WriteString(w, `{"apiVersion": "admissionregistration.k8s.io/v1", "kind": "MutatingWebhookConfiguration", "metadata": {"annotations": {"isthmus.dev/cni-namespace": "agents"}}}`)
 			case r.URL.Path == "/apis/apps/v1/namespaces/agents/daemonsets/isthmus-cni" && test.daemonSet != "":
 				io.WriteString(w, `{"apiVersion": "apps/v1", "kind": "DaemonSet", "status": `+test.daemonSet+`}`)

@@ -11,13 +11,14 @@ import (
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/runtime/schema"
-	"k8s.io/client-go/rest"
+
+	"isthmus.dev/isthmus/discovery/kube/apiserver"
 )
 
 // discovery caches the API server's discovery documents for all watches of a process. One conditional request in each
 // discoverEvery shows whether any API has changed.
 type discovery struct {
-	api *rest.RESTClient
+	server *apiserver.Client
 
 	mu               sync.Mutex // guards the rest, and is held during requests
 	tag              string
@@ -41,7 +42,7 @@ func (d *discovery) read(ctx context.Context, path string, into any) error {
 	}
 	text, cached := d.documents[path]
 	if !cached {
-		if err := read(ctx, d.api, path, (*json.RawMessage)(&text)); err != nil && !apierrors.IsNotFound(err) {
+		if err := d.server.Read(ctx, path, (*json.RawMessage)(&text)); err != nil && !apierrors.IsNotFound(err) {
 			return err
 		}
 		d.documents[path] = text
@@ -56,7 +57,7 @@ func (d *discovery) read(ctx context.Context, path string, into any) error {
 func (d *discovery) currentTag(ctx context.Context) string {
 	const aggregated = "application/json;g=apidiscovery.k8s.io;as=APIGroupDiscoveryList;v="
 	header := http.Header{"Accept": {aggregated + "v2," + aggregated + "v2beta1"}, "If-None-Match": {d.tag}}
-	response, err := d.api.Client.Do((&http.Request{URL: d.api.Get().AbsPath("/apis").URL(), Header: header}).WithContext(ctx))
+	response, err := d.server.Core().Client.Do((&http.Request{URL: d.server.Core().Get().AbsPath("/apis").URL(), Header: header}).WithContext(ctx))
 	if err != nil {
 		return ""
 	}

@@ -175,7 +175,7 @@ func TestReplacedLeaderExits(t *testing.T) {
 				server := &leaseServer{}
 				old, successor := server.replica(t, "a"), server.replica(t, "b")
 				old.cut(time.Minute)
-				if time.Sleep(successionWithin); !old.leads.Load() || !successor.leads.Load() {
+				if time.Sleep(SuccessionWithin); !old.leads.Load() || !successor.leads.Load() {
 					t.Fatal("want the leader to continue while it is cut off, and the follower to take over")
 				}
 				if released {

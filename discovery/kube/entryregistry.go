@@ -64,11 +64,11 @@ func (r EntryRegistry) Delete(ctx context.Context, name mesh.ObjectName, expect 
 
 // change makes one change. Deleting an entry that does not exist gives config.ErrNotFound.
 func (r EntryRegistry) change(ctx context.Context, c config.Change, dry []string) (version int64, err error) {
-	resource, err := resourceOf(c.Name.Kind)
+	resource, err := ResourceOf(c.Name.Kind)
 	if err != nil {
 		return 0, err
 	}
-	entries := r.client.dynamic.Resource(resource).Namespace(c.Name.Namespace)
+	entries := r.client.server.Dynamic.Resource(resource).Namespace(c.Name.Namespace)
 	for range writeAttempts {
 		var now *unstructured.Unstructured
 		var have int64
@@ -110,9 +110,9 @@ func writeEntry(ctx context.Context, entries dynamic.ResourceInterface, apiVersi
 	next.SetLabels(document.GetLabels())
 	next.SetAnnotations(document.GetAnnotations())
 	if now == nil {
-		next, err = entries.Create(ctx, next, metav1.CreateOptions{FieldManager: manager, DryRun: dry})
+		next, err = entries.Create(ctx, next, metav1.CreateOptions{FieldManager: FieldManager, DryRun: dry})
 	} else {
-		next, err = entries.Update(ctx, next, metav1.UpdateOptions{FieldManager: manager, DryRun: dry})
+		next, err = entries.Update(ctx, next, metav1.UpdateOptions{FieldManager: FieldManager, DryRun: dry})
 	}
 	if err != nil {
 		return 0, err
@@ -132,5 +132,5 @@ func (r EntryRegistry) explainEntry(err error, name mesh.ObjectName) error {
 	case apierrors.IsForbidden(err):
 		return hint.Wrap(hint.Code(fmt.Errorf("write %s: %w", name, err), "not_allowed"), "if the control plane lacks the RBAC permission, "+EnableMachines)
 	}
-	return explain(err, r.client.connection.Host, "write "+name.String())
+	return r.client.server.Explain(err, "write "+name.String())
 }

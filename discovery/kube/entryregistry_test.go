@@ -17,6 +17,7 @@ import (
 	"k8s.io/client-go/rest"
 
 	"isthmus.dev/isthmus/config"
+	"isthmus.dev/isthmus/discovery/kube/apiserver/apiservertest"
 	"isthmus.dev/isthmus/internal/hint"
 	"isthmus.dev/isthmus/mesh"
 )
@@ -134,7 +135,7 @@ func TestMachineAddress(t *testing.T) {
 		service + "spec: {type: ClusterIP, " + port + "}":                                                          "machines.address",
 		service + "metadata: annotations: {isthmus.dev/addresses: 'mesh.example.com:443'}; spec: {}":               "mesh.example.com:443",
 	} {
-		_, c := newInstallServer(t, documentsOf(document))
+		_, c := newServer(t, apiservertest.Documents(document))
 		if address, err := c.MachineAddress(t.Context()); !strings.Contains(address+hint.Of(err), want) {
 			t.Errorf("%s: %q, %v; want %q", document, address, err, want)
 		}

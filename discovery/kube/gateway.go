@@ -20,11 +20,11 @@ import (
 	"isthmus.dev/isthmus/mesh/ipstack"
 )
 
-// gatewayService is the Service of the gateways between clusters, which the chart makes.
-const gatewayService = "isthmus-gateway"
+// GatewayService is the Service of the gateways between clusters, which the chart makes.
+const GatewayService = "isthmus-gateway"
 
-// gatewayAddresses is an annotation of that Service: where it is reached, HOST:PORT with commas between, if Kubernetes does not know.
-const gatewayAddresses = "isthmus.dev/addresses"
+// GatewayAddresses is an annotation of that Service: where it is reached, HOST:PORT with commas between, if Kubernetes does not know.
+const GatewayAddresses = "isthmus.dev/addresses"
 
 // ErrNoPod is of a pod that does not exist.
 var ErrNoPod = errors.New("pod not found")
@@ -32,11 +32,11 @@ var ErrNoPod = errors.New("pod not found")
 // Pod reads who a pod is that has not ended; ErrNoPod if there is none of that name.
 func (c *Client) Pod(ctx context.Context, namespace, name string) (Pod, error) {
 	var p corev1.Pod
-	err := c.core().Get().Namespace(namespace).Resource("pods").Name(name).Do(ctx).Into(&p)
+	err := c.server.Core().Get().Namespace(namespace).Resource("pods").Name(name).Do(ctx).Into(&p)
 	if apierrors.IsNotFound(err) || err == nil && workloadOf(&p, "", ipstack.IPv4) == nil {
 		return Pod{}, ErrNoPod
 	} else if err != nil {
-		return Pod{}, explain(err, c.connection.Host, "get pod "+namespace+"/"+name)
+		return Pod{}, c.server.Explain(err, "get pod "+namespace+"/"+name)
 	}
 	return Pod{Namespace: p.Namespace, Name: p.Name, UID: string(p.UID), Account: p.Spec.ServiceAccountName}, nil
 }
@@ -44,18 +44,18 @@ func (c *Client) Pod(ctx context.Context, namespace, name string) (Pod, error) {
 // Gateways are the addresses, HOST:PORT, at which other clusters reach this one by its gateways' Service. Pending says what it waits for; empty: nothing.
 func (c *Client) Gateways(ctx context.Context) (at []string, pending string, err error) {
 	var s corev1.Service
-	err = c.core().Get().Namespace(mesh.SystemNamespace).Resource("services").Name(gatewayService).Do(ctx).Into(&s)
+	err = c.server.Core().Get().Namespace(mesh.SystemNamespace).Resource("services").Name(GatewayService).Do(ctx).Into(&s)
 	if apierrors.IsNotFound(err) {
 		return nil, "", nil // other clusters are not to reach this one
 	} else if err != nil {
-		return nil, "", explain(err, c.connection.Host, "find the gateways")
+		return nil, "", c.server.Explain(err, "find the gateways")
 	}
 	return c.exposed(ctx, &s)
 }
 
 // exposed returns the addresses at which a Service of the chart is reached from outside the cluster, as Gateways does.
 func (c *Client) exposed(ctx context.Context, s *corev1.Service) (at []string, pending string, err error) {
-	if said := s.Annotations[gatewayAddresses]; said != "" {
+	if said := s.Annotations[GatewayAddresses]; said != "" {
 		return strings.Split(said, ","), "", nil
 	}
 	if len(s.Spec.Ports) == 0 {
@@ -84,13 +84,13 @@ const maxGateways = 3
 // nodePorts are a port at the nodes that have a gateway, which alone answer there: at their external addresses, where they have any.
 func (c *Client) nodePorts(ctx context.Context, spec *corev1.ServiceSpec) (at []string, pending string, err error) {
 	var nodes corev1.NodeList
-	if err := c.core().Get().Resource("nodes").Do(ctx).Into(&nodes); err != nil {
-		return nil, "", explain(err, c.connection.Host, "find the nodes")
+	if err := c.server.Core().Get().Resource("nodes").Do(ctx).Into(&nodes); err != nil {
+		return nil, "", c.server.Explain(err, "find the nodes")
 	}
 	var pods corev1.PodList
 	of := metav1.ListOptions{LabelSelector: labels.SelectorFromSet(spec.Selector).String()}
-	if err := c.core().Get().Namespace(mesh.SystemNamespace).Resource("pods").VersionedParams(&of, metav1.ParameterCodec).Do(ctx).Into(&pods); err != nil {
-		return nil, "", explain(err, c.connection.Host, "find the gateways")
+	if err := c.server.Core().Get().Namespace(mesh.SystemNamespace).Resource("pods").VersionedParams(&of, metav1.ParameterCodec).Do(ctx).Into(&pods); err != nil {
+		return nil, "", c.server.Explain(err, "find the gateways")
 	}
 	serving := map[string]bool{}
 	for i := range pods.Items { // readiness is ignored, so that a restart does not change the addresses

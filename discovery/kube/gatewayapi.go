@@ -11,6 +11,7 @@ import (
 	"k8s.io/client-go/tools/cache"
 
 	"isthmus.dev/isthmus/config"
+	"isthmus.dev/isthmus/discovery/kube/apiserver"
 	"isthmus.dev/isthmus/mesh"
 	table "isthmus.dev/isthmus/mesh/settings"
 	"isthmus.dev/isthmus/rule"
@@ -110,12 +111,12 @@ func (s *Source) contextFeed(r schema.GroupVersionResource) *feed {
 // readGatewayContext lists GatewayClasses and namespaces, as far as RBAC allows.
 func (c *Client) readGatewayContext(ctx context.Context, served []schema.GroupVersionResource) (out []mesh.Update, err error) {
 	for _, r := range gatewayContext(served) {
-		err := eachOf(ctx, c.dynamic.Resource(r), func(u *unstructured.Unstructured) error {
+		err := apiserver.EachOf(ctx, c.server.Dynamic.Resource(r), func(u *unstructured.Unstructured) error {
 			out = append(out, contextUpdates(r, u.GetName(), u)...)
 			return nil
 		})
 		if err != nil && !apierrors.IsForbidden(err) && !apierrors.IsNotFound(err) {
-			return nil, explain(err, c.connection.Host, "list "+r.Resource)
+			return nil, c.server.Explain(err, "list "+r.Resource)
 		}
 	}
 	return out, nil

@@ -8,6 +8,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 
 	"isthmus.dev/isthmus/config"
+	"isthmus.dev/isthmus/discovery/kube/apiserver/apiservertest"
 	"isthmus.dev/isthmus/mesh"
 	"isthmus.dev/isthmus/mesh/ipstack"
 )
@@ -32,7 +33,7 @@ func TestPodsAndServicesHaveTheStacksAddresses(t *testing.T) {
 		if w := workloadOf(pod, "", c.stack); fmt.Sprint(w.Address, " ", w.SecondAddress) != want {
 			t.Errorf("%+v: the pod has %s and %s", c, w.Address, w.SecondAddress)
 		}
-		all, err := parse(fmt.Appendf(nil, "apiVersion: v1\nkind: Service\nmetadata: {name: web, namespace: shop}\n"+
+		all, err := apiservertest.Parse(fmt.Appendf(nil, "apiVersion: v1\nkind: Service\nmetadata: {name: web, namespace: shop}\n"+
 			"spec: {ports: [{port: 80}], clusterIP: %q, clusterIPs: [%[1]q, %q]}", c.a, c.b))
 		if err != nil {
 			t.Fatal(err)

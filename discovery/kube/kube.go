@@ -1,18 +1,17 @@
-// Package kube is all that speaks to an API server of Kubernetes.
+// Package kube is the control plane's registry on Kubernetes: it watches objects, stores state in Secrets and elects the leader.
+// The installer is cli/kube, and both connect through package apiserver.
 //
-//	connect.go, client.go    finding the server, and why it cannot be asked
 //	source.go                what is watched; pods.go, slices.go and objects.go say what it means
+//	read.go, readobjects.go  the same, read once from a cluster or from files
 //	entries.go               WorkloadEntries as workloads; entryregistry.go writes them, machines.go is how machines connect
 //	kinds.go                 which configuration kinds are watched, in which version; discovery.go which are served
 //	inforce.go, lastvalid.go which version of an invalid object stays in force
 //	state.go, secret.go      files in Secrets
-//	lead.go, serve.go        who speaks for the cluster; forward.go is how a command reaches it
+//	lead.go, serve.go        leader election, and how the CLI finds the leader
 //	replicas.go              how proxies reach every replica
-//	review.go, inject.go     whose a token is, and whom new sidecars trust
-//	registry.go, write.go    objects, for commands; status.go what was found in them
-//	apply.go, remove.go      an installation; prerequisites.go and standing.go what it rests on
-//	inventory.go, rollout.go the objects of an installation, and why they are not ready; locate.go maps their kinds to resources
-//	dryrun.go, canary.go     what `isthmus check` tries; preflight.go before an installation, environment.go about nodes
+//	review.go, inject.go     whose a token is, and whom new sidecars trust; admin.go the admin token
+//	registry.go              objects, for commands; status.go what was found in them
+//	standing.go, cni.go      checks of the prerequisites that can change after the installation
 package kube
 
 import (

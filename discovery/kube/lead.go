@@ -34,15 +34,19 @@ const (
 	maxGaps = 3
 )
 
+// SuccessionWithin is how long a leader may take to be replaced. A follower's pause is up to 2.2 times leaseRetry, and passes twice:
+// until it sees the last renewal, and until it sees that the lease has expired.
+const SuccessionWithin = leaseLife + 5*leaseRetry
+
 // ErrSucceeded is of a leader in whose place another one speaks.
 var ErrSucceeded = errors.New("another control plane replica is now the leader")
 
 // Lead waits until this process, which calls itself name, speaks for the cluster, then runs lead. It returns when that has ended: by itself, with
 // ctx, or because another process speaks now. While the API server is away nobody else can, so the leader goes on.
 func (c *Client) Lead(ctx context.Context, name string, log *slog.Logger, lead func(context.Context) error) error {
-	leases, err := coordination.NewForConfig(c.connection)
+	leases, err := coordination.NewForConfig(c.server.Connection)
 	if err != nil {
-		return fmt.Errorf("connect to %s: %w", c.connection.Host, err)
+		return fmt.Errorf("connect to %s: %w", c.server.Connection.Host, err)
 	}
 	lock := &lease{
 		LeaseLock: &resourcelock.LeaseLock{

@@ -4,16 +4,12 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"maps"
-	"slices"
 	"strconv"
 
 	corev1 "k8s.io/api/core/v1"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
-	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
 
-	"isthmus.dev/isthmus/config"
 	"isthmus.dev/isthmus/internal/hint"
 	"isthmus.dev/isthmus/mesh"
 )
@@ -29,11 +25,11 @@ var ErrMachinesDisabled = errors.New("this cluster does not accept machines: Ser
 
 func (c *Client) machineService(ctx context.Context) (*corev1.Service, error) {
 	var s corev1.Service
-	err := c.core().Get().Namespace(mesh.SystemNamespace).Resource("services").Name(MachineService).Do(ctx).Into(&s)
+	err := c.server.Core().Get().Namespace(mesh.SystemNamespace).Resource("services").Name(MachineService).Do(ctx).Into(&s)
 	if apierrors.IsNotFound(err) {
 		return nil, hint.Wrap(hint.Code(ErrMachinesDisabled, "machines_disabled"), EnableMachines)
 	} else if err != nil {
-		return nil, explain(err, c.connection.Host, "get Service "+MachineService)
+		return nil, c.server.Explain(err, "get Service "+MachineService)
 	}
 	return &s, nil
 }
@@ -65,28 +61,9 @@ func (c *Client) ForgetMachineLeader(ctx context.Context) error {
 		err = c.endpointSlice("DELETE", name).Do(ctx).Error()
 	}
 	if err != nil && !apierrors.IsNotFound(err) {
-		return explain(err, c.connection.Host, "delete EndpointSlice "+name)
+		return c.server.Explain(err, "delete EndpointSlice "+name)
 	}
 	return nil
-}
-
-// Machines returns the names of the machines that have registered a workload, sorted.
-func (c *Client) Machines(ctx context.Context) ([]string, error) {
-	resource, err := resourceOf(config.KindWorkloadEntry)
-	if err != nil {
-		return nil, err
-	}
-	names := map[string]bool{}
-	err = eachOf(ctx, c.dynamic.Resource(resource), func(u *unstructured.Unstructured) error {
-		if name := u.GetAnnotations()[config.AnnotationMachine]; name != "" {
-			names[name] = true
-		}
-		return nil
-	})
-	if err != nil && !apierrors.IsNotFound(err) {
-		return nil, explain(err, c.connection.Host, "list "+resource.Resource)
-	}
-	return slices.Sorted(maps.Keys(names)), nil
 }
 
 func versionOf(o metav1.Object) int64 {

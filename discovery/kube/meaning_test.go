@@ -10,6 +10,7 @@ import (
 	"sigs.k8s.io/yaml"
 
 	"isthmus.dev/isthmus/config"
+	"isthmus.dev/isthmus/discovery/kube/apiserver/apiservertest"
 	"isthmus.dev/isthmus/mesh"
 	"isthmus.dev/isthmus/rule"
 )
@@ -95,7 +96,7 @@ endpoints: [{addresses: [10.0.0.1]}, {addresses: [192.0.2.1]}, {addresses: [192.
 // TestNamesakes: a Gateway of the Gateway API does not take the place of Istio's of the same name.
 func TestNamesakes(t *testing.T) {
 	const rest = "/v1\nkind: Gateway\nmetadata: {name: web, namespace: shop}\n"
-	both, err := parse([]byte("apiVersion: networking.istio.io" + rest + "---\napiVersion: gateway.networking.k8s.io" + rest))
+	both, err := apiservertest.Parse([]byte("apiVersion: networking.istio.io" + rest + "---\napiVersion: gateway.networking.k8s.io" + rest))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -111,7 +112,7 @@ func TestServices(t *testing.T) {
 		"type: LoadBalancer, loadBalancerSourceRanges: [192.0.2.0/24]": true, "ipFamilyPolicy: PreferDualStack, ipFamilies: [IPv4, IPv6]": true,
 		"sessionAffinity: ClientIP": true, "internalTrafficPolicy: Local": true,
 	} {
-		all, err := parse([]byte("apiVersion: v1\nkind: Service\nmetadata: {name: web, namespace: shop}\nspec: {clusterIP: 10.96.0.9, ports: [{port: 80}], " + field + "}"))
+		all, err := apiservertest.Parse([]byte("apiVersion: v1\nkind: Service\nmetadata: {name: web, namespace: shop}\nspec: {clusterIP: 10.96.0.9, ports: [{port: 80}], " + field + "}"))
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -128,7 +129,7 @@ func TestDualStackServiceHasItsIPv4Address(t *testing.T) {
 		"clusterIP: 'fd00::9', clusterIPs: ['fd00::9', 10.96.0.9], ipFamilies: [IPv6, IPv4]": "10.96.0.9",
 		"clusterIP: 'fd00::9', clusterIPs: ['fd00::9'], ipFamilies: [IPv6]":                  "outside the mesh",
 	} {
-		all, err := parse([]byte("apiVersion: v1\nkind: Service\nmetadata: {name: web, namespace: shop}\n" +
+		all, err := apiservertest.Parse([]byte("apiVersion: v1\nkind: Service\nmetadata: {name: web, namespace: shop}\n" +
 			"spec: {ports: [{port: 80}], " + fields + "}"))
 		if err != nil {
 			t.Fatal(err)
@@ -144,7 +145,7 @@ func TestDualStackServiceHasItsIPv4Address(t *testing.T) {
 }
 
 func TestRequestsSpreadOverZonesUnlessRequested(t *testing.T) {
-	all, err := parse([]byte("apiVersion: v1\nkind: Service\nmetadata: {name: web, namespace: shop}\nspec: {clusterIP: 10.96.0.9, ports: [{port: 80}], trafficDistribution: PreferClose}\n---\n" +
+	all, err := apiservertest.Parse([]byte("apiVersion: v1\nkind: Service\nmetadata: {name: web, namespace: shop}\nspec: {clusterIP: 10.96.0.9, ports: [{port: 80}], trafficDistribution: PreferClose}\n---\n" +
 		"apiVersion: isthmus.dev/v1alpha1\nkind: MeshSettings\nmetadata: {name: default, namespace: isthmus-system}\nspec: {localityLbSetting: {enabled: true}}"))
 	if err != nil {
 		t.Fatal(err)

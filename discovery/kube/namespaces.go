@@ -40,9 +40,9 @@ func (c *Client) NewNamespaces() *Namespaces {
 	}
 	return &Namespaces{
 		client:      c,
-		namespaces:  inform(watchAll(c.core(), "namespaces"), &corev1.Namespace{}),
-		limitRanges: inform(watchAll(c.core(), "limitranges"), &corev1.LimitRange{}),
-		quotas:      inform(watchAll(c.core(), "resourcequotas"), &corev1.ResourceQuota{}),
+		namespaces:  inform(watchAll(c.server.Core(), "namespaces"), &corev1.Namespace{}),
+		limitRanges: inform(watchAll(c.server.Core(), "limitranges"), &corev1.LimitRange{}),
+		quotas:      inform(watchAll(c.server.Core(), "resourcequotas"), &corev1.ResourceQuota{}),
 	}
 }
 
@@ -68,7 +68,7 @@ func (n *Namespaces) Metadata(ctx context.Context, namespace string) metav1.Obje
 	ctx, cancel := context.WithTimeout(ctx, confirmTimeout)
 	defer cancel()
 	var created corev1.Namespace // a moment ago, together with the pod
-	_ = n.client.core().Get().Resource("namespaces").Name(namespace).Do(ctx).Into(&created)
+	_ = n.client.server.Core().Get().Resource("namespaces").Name(namespace).Do(ctx).Into(&created)
 	return created.ObjectMeta
 }
 
@@ -102,7 +102,7 @@ func (n *Namespaces) Level(ctx context.Context, namespace string) (string, error
 
 // rootMaps selects by name, which is all that RBAC allows.
 func (c *Client) rootMaps(namespace string) cache.ListerWatcher {
-	return cache.NewListWatchFromClient(c.core(), "configmaps", namespace, fields.OneTermEqualSelector("metadata.name", mesh.RootMap))
+	return cache.NewListWatchFromClient(c.server.Core(), "configmaps", namespace, fields.OneTermEqualSelector("metadata.name", mesh.RootMap))
 }
 
 // WatchRoots calls changed with the namespace of each root CA ConfigMap that is edited or deleted, until ctx ends.

@@ -13,11 +13,12 @@ import (
 
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
+	"isthmus.dev/isthmus/discovery/kube/apiserver"
 	"isthmus.dev/isthmus/internal/hint"
 )
 
 // serve answers as an API server with some APIs does, by path; what has no answer does not exist there. test-kube asks real ones.
-func serve(t *testing.T, answers map[string]any) Config {
+func serve(t *testing.T, answers map[string]any) apiserver.Config {
 	t.Helper()
 	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		path := r.URL.Path
@@ -42,7 +43,7 @@ func serve(t *testing.T, answers map[string]any) Config {
 	if err := os.WriteFile(file, []byte(text), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	return Config{Kubeconfig: file}
+	return apiserver.Config{Kubeconfig: file}
 }
 
 var reasons = map[int]metav1.StatusReason{http.StatusForbidden: metav1.StatusReasonForbidden, http.StatusUnauthorized: metav1.StatusReasonUnauthorized, http.StatusNotFound: metav1.StatusReasonNotFound}
@@ -93,11 +94,11 @@ func TestRefused(t *testing.T) {
 	for _, test := range []struct {
 		why  string
 		ctx  context.Context
-		c    Config
+		c    apiserver.Config
 		code string
 	}{
-		{"no such context", t.Context(), Config{Kubeconfig: away.Kubeconfig, Context: "b"}, "usage"},
-		{"no such file", t.Context(), Config{Kubeconfig: "/nowhere"}, "usage"},
+		{"no such context", t.Context(), apiserver.Config{Kubeconfig: away.Kubeconfig, Context: "b"}, "usage"},
+		{"no such file", t.Context(), apiserver.Config{Kubeconfig: "/nowhere"}, "usage"},
 		{"nobody is there", t.Context(), away, "unreachable"},
 		{"who asks is not known", t.Context(), serve(t, unknown), "not_allowed"},
 		{"who asks may not list Services", t.Context(), serve(t, forbidden), "not_allowed"},
@@ -105,7 +106,7 @@ func TestRefused(t *testing.T) {
 	} {
 		client, err := Open(test.c)
 		if err == nil {
-			_, err = client.Read(test.ctx, "")
+			_, err = readCluster(test.ctx, client, "")
 		}
 		if err == nil || hint.CodeOf(err) != test.code || hint.Of(err) == "" {
 			t.Errorf("%s: %v, code %q, hint %q, want code %q and a hint", test.why, err, hint.CodeOf(err), hint.Of(err), test.code)

@@ -41,7 +41,7 @@ func (s *Source) reducePod(object any) *reducedPod {
 // podFeed watches the pods that have not finished. The API server reports one that finishes as deleted.
 func (s *Source) podFeed() *feed {
 	unfinished := fields.ParseSelectorOrDie("status.phase!=Succeeded,status.phase!=Failed")
-	from := cache.NewListWatchFromClient(s.client.core(), "pods", metav1.NamespaceAll, unfinished)
+	from := cache.NewListWatchFromClient(s.client.server.Core(), "pods", metav1.NamespaceAll, unfinished)
 	list := from.ListWithContextFunc
 	// The reflector's options name a resourceVersion, with which the API server sends all pods in one response.
 	from.ListWithContextFunc = func(ctx context.Context, _ metav1.ListOptions) (runtime.Object, error) {

@@ -20,8 +20,8 @@ import (
 	"isthmus.dev/isthmus/mesh/ipstack"
 )
 
-// labelWorkload says what a workload is called where its calls are counted, as Istio has it.
-const labelWorkload = "service.istio.io/workload-name"
+// LabelWorkload says what a workload is called where its calls are counted, as Istio has it.
+const LabelWorkload = "service.istio.io/workload-name"
 
 // workloadOf is a pod as the mesh sees it; nil for one that has ended.
 func workloadOf(p *corev1.Pod, zone string, stack ipstack.Stack) *mesh.Workload {
@@ -29,8 +29,8 @@ func workloadOf(p *corev1.Pod, zone string, stack ipstack.Stack) *mesh.Workload 
 		return nil
 	}
 	w := &mesh.Workload{
-		Name: mesh.WorkloadName{Namespace: p.Namespace, Name: p.Name}, UID: string(p.UID), Bare: !hasSidecar(p), PreserveSource: preservesSource(p),
-		ServiceAccount: p.Spec.ServiceAccountName, Zone: zone, Labels: maps.Clone(p.Labels), Ports: portsOf(p), Ready: ready(p),
+		Name: mesh.WorkloadName{Namespace: p.Namespace, Name: p.Name}, UID: string(p.UID), Bare: !HasSidecar(p), PreserveSource: preservesSource(p),
+		ServiceAccount: p.Spec.ServiceAccountName, Zone: zone, Labels: maps.Clone(p.Labels), Ports: portsOf(p), Ready: PodReady(p),
 		Node: p.Spec.NodeName, HostNetwork: p.Spec.HostNetwork, Failed: failed(p), Terminating: p.DeletionTimestamp != nil,
 	}
 	w.IstioGateway = istio.IsRouter(p)
@@ -43,11 +43,11 @@ func workloadOf(p *corev1.Pod, zone string, stack ipstack.Stack) *mesh.Workload 
 			w.SecretReader = mesh.ControlPlaneReader()
 		}
 	}
-	if owner := ownerOf(p); owner != "" && w.Labels[labelWorkload] == "" {
+	if owner := ownerOf(p); owner != "" && w.Labels[LabelWorkload] == "" {
 		if w.Labels == nil {
 			w.Labels = map[string]string{}
 		}
-		w.Labels[labelWorkload] = owner
+		w.Labels[LabelWorkload] = owner
 	}
 	var addresses []string
 	for _, ip := range p.Status.PodIPs {
@@ -57,7 +57,8 @@ func workloadOf(p *corev1.Pod, zone string, stack ipstack.Stack) *mesh.Workload 
 	return w
 }
 
-func hasSidecar(p *corev1.Pod) bool {
+// HasSidecar reports whether a pod has an Isthmus sidecar.
+func HasSidecar(p *corev1.Pod) bool {
 	for _, all := range [][]corev1.Container{p.Spec.InitContainers, p.Spec.Containers} {
 		for _, c := range all {
 			if c.Name == mesh.SidecarContainer {
@@ -162,8 +163,8 @@ func portsOf(p *corev1.Pod) map[string]uint32 {
 	return out
 }
 
-// ready is what the kubelet says. One that is being deleted gets no new calls.
-func ready(p *corev1.Pod) bool {
+// PodReady is what the kubelet says. One that is being deleted gets no new calls.
+func PodReady(p *corev1.Pod) bool {
 	if p.DeletionTimestamp != nil {
 		return false
 	}

@@ -1,7 +1,6 @@
 package kube
 
 import (
-	"cmp"
 	"context"
 	"regexp"
 	"slices"
@@ -19,6 +18,7 @@ import (
 
 	"isthmus.dev/isthmus/config"
 	"isthmus.dev/isthmus/config/istio"
+	"isthmus.dev/isthmus/discovery/kube/apiserver"
 	"isthmus.dev/isthmus/mesh"
 	"isthmus.dev/isthmus/mesh/ipstack"
 )
@@ -48,20 +48,20 @@ type Contents struct {
 	entries map[mesh.WorkloadName]entry
 }
 
-// Read lists everything that analysis needs. Objects refer to other namespaces, so it reads all of them, and falls back to the
-// given namespace only if RBAC forbids that.
-func (c *Client) Read(ctx context.Context, namespace string) (*Contents, error) {
-	return c.ReadWithDomain(ctx, namespace, "")
-}
-
-// ReadWithDomain is Read for a cluster with the given DNS domain. Empty means the domain of the installed control plane.
-func (c *Client) ReadWithDomain(ctx context.Context, namespace string, domain mesh.ClusterDomain) (*Contents, error) {
+// ConfigResources returns the resources of Services and configuration objects that the cluster serves.
+func (c *Client) ConfigResources(ctx context.Context) ([]schema.GroupVersionResource, error) {
 	served, err := c.discovery.resources(ctx)
 	if err != nil {
-		return nil, explain(err, c.connection.Host, "discover the served APIs")
+		return nil, c.server.Explain(err, "discover the served APIs")
 	}
-	installed, stack := installedWith(ctx, c)
-	compiler := &config.Compiler{ClusterDomain: cmp.Or(domain, installed), IPStack: stack}
+	return served, nil
+}
+
+// Read lists everything that analysis needs: the objects of [Client.ConfigResources], and the pods. Objects refer to other namespaces,
+// so it reads all of them, and falls back to the given namespace only if RBAC forbids that.
+func (c *Client) Read(
+	ctx context.Context, served []schema.GroupVersionResource, namespace string, compiler *config.Compiler,
+) (*Contents, error) {
 	out, err := c.readObjects(ctx, served, metav1.NamespaceAll, compiler)
 	if apierrors.IsForbidden(err) && namespace != "" {
 		out, err = c.readObjects(ctx, served, namespace, compiler)
@@ -74,7 +74,7 @@ func (c *Client) ReadWithDomain(ctx context.Context, namespace string, domain me
 		return nil, err
 	}
 	out.Updates = append(out.Updates, gateways...)
-	pods, err := c.readPods(ctx, out.Namespace, stack, out.notePod)
+	pods, err := c.readPods(ctx, out.Namespace, compiler.IPStack, out.notePod)
 	if out.NoPods = apierrors.IsForbidden(err); err != nil && !out.NoPods {
 		return nil, err
 	}
@@ -99,7 +99,7 @@ func (c *Client) readObjects(
 	out.entries = map[mesh.WorkloadName]entry{}
 	for _, resource := range served {
 		entries := isEntries(resource)
-		err := eachOf(ctx, c.dynamic.Resource(resource).Namespace(namespace), func(u *unstructured.Unstructured) error {
+		err := apiserver.EachOf(ctx, c.server.Dynamic.Resource(resource).Namespace(namespace), func(u *unstructured.Unstructured) error {
 			out.Reported = append(out.Reported, reported(u)...)
 			if entries {
 				out.entries[mesh.WorkloadName(cache.MetaObjectToName(u))] = entryOf(compiler, u)
@@ -111,7 +111,7 @@ func (c *Client) readObjects(
 			return nil
 		})
 		if err != nil && (used(resource.GroupResource()) || !apierrors.IsForbidden(err)) {
-			return nil, explain(err, c.connection.Host, "list "+resource.Resource)
+			return nil, c.server.Explain(err, "list "+resource.Resource)
 		}
 	}
 	return out, nil
@@ -123,12 +123,12 @@ func (c *Client) readPods(ctx context.Context, namespace string, stack ipstack.S
 		list := cache.NewListWatchFromClient(api, resource, namespace, fields.Everything())
 		err := pager.New(list.ListWithContext).EachListItem(ctx, metav1.ListOptions{}, func(o runtime.Object) error { use(o); return nil })
 		if err != nil {
-			return explain(err, c.connection.Host, "list "+resource)
+			return c.server.Explain(err, "list "+resource)
 		}
 		return nil
 	}
 	var out []mesh.Update
-	err := each(c.core(), "pods", func(o runtime.Object) {
+	err := each(c.server.Core(), "pods", func(o runtime.Object) {
 		p := o.(*corev1.Pod)
 		visit(p)
 		if w := workloadOf(p, "", stack); w != nil && isWorkload(p) {
@@ -143,7 +143,7 @@ func (c *Client) readPods(ctx context.Context, namespace string, stack ipstack.S
 		return nil, err
 	}
 	endpoints := map[mesh.ServiceName]map[string][]mesh.Listed{}
-	err = each(c.apis[discoveryv1.SchemeGroupVersion], "endpointslices", func(o runtime.Object) {
+	err = each(c.server.API(discoveryv1.SchemeGroupVersion), "endpointslices", func(o runtime.Object) {
 		slice := o.(*discoveryv1.EndpointSlice)
 		if service := serviceOf(slice, stack); service.Name != "" {
 			if endpoints[service] == nil {

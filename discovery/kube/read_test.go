@@ -49,7 +49,7 @@ func readFrom(t *testing.T, answers map[string]any, namespace string) (*Contents
 	if err != nil {
 		t.Fatal(err)
 	}
-	return c.Read(t.Context(), namespace)
+	return readCluster(t.Context(), c, namespace)
 }
 
 func TestReadHasWhatAControlPlaneSees(t *testing.T) {

@@ -31,9 +31,9 @@ func migrationRole(p *corev1.Pod) istio.Role {
 	switch {
 	case p.Status.Phase == corev1.PodSucceeded, p.Status.Phase == corev1.PodFailed, p.Namespace == mesh.SystemNamespace:
 		return istio.None
-	case isGateway(p), hasSidecar(p) && p.Labels[istiotrust.Label] == istiotrust.Mutual:
+	case isGateway(p), HasSidecar(p) && p.Labels[istiotrust.Label] == istiotrust.Mutual:
 		return istio.Isthmus
-	case hasSidecar(p):
+	case HasSidecar(p):
 		return istio.IsthmusUnlabelled
 	case p.Labels["app"] == "istiod":
 		return istio.Istiod

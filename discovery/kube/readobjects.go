@@ -15,14 +15,14 @@ import (
 	"isthmus.dev/isthmus/mesh"
 )
 
-// Scope returns the resources that [ContentsOf] compiles, as far as a cluster serves them, and the DNS domain of its control plane.
-func Scope(ctx context.Context, c *Client) ([]schema.GroupVersionResource, mesh.ClusterDomain, error) {
+// Scope returns the resources that [ContentsOf] compiles, as far as a cluster serves them.
+func (c *Client) Scope(ctx context.Context) ([]schema.GroupVersionResource, error) {
 	all, err := c.watchedResources(ctx)
 	if err != nil {
-		return nil, "", explain(err, c.connection.Host, "discover the served APIs")
+		return nil, c.server.Explain(err, "discover the served APIs")
 	}
 	all = append(all, corev1.SchemeGroupVersion.WithResource("pods"), discoveryv1.SchemeGroupVersion.WithResource("endpointslices"))
-	return all, c.installedDomain(ctx), nil
+	return all, nil
 }
 
 // ContentsOf returns what a control plane would learn from an API server with some objects, so a pod with Istio's sidecar counts

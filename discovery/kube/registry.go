@@ -24,8 +24,8 @@ type Registry struct{ client *Client }
 // Registry is that of the client's cluster.
 func (c *Client) Registry() Registry { return Registry{c} }
 
-// resourceOf is where objects of a kind are, in the version that is made here.
-func resourceOf(kind string) (schema.GroupVersionResource, error) {
+// ResourceOf is where objects of a kind are, in the version that is made here.
+func ResourceOf(kind string) (schema.GroupVersionResource, error) {
 	k, ok := config.KindNamed(kind)
 	if !ok {
 		return schema.GroupVersionResource{}, fmt.Errorf("unknown kind %q", kind)
@@ -42,15 +42,15 @@ func stored(u *unstructured.Unstructured) (config.Stored, error) {
 
 // Get reads one object; config.ErrNotFound if there is none.
 func (r Registry) Get(ctx context.Context, name mesh.ObjectName) (config.Stored, error) {
-	resource, err := resourceOf(name.Kind)
+	resource, err := ResourceOf(name.Kind)
 	if err != nil {
 		return config.Stored{}, err
 	}
-	u, err := r.client.dynamic.Resource(resource).Namespace(name.Namespace).Get(ctx, name.Name, metav1.GetOptions{})
+	u, err := r.client.server.Dynamic.Resource(resource).Namespace(name.Namespace).Get(ctx, name.Name, metav1.GetOptions{})
 	if apierrors.IsNotFound(err) {
 		return config.Stored{}, fmt.Errorf("%s: %w", name, config.ErrNotFound)
 	} else if err != nil {
-		return config.Stored{}, explain(err, r.client.connection.Host, "read "+name.String())
+		return config.Stored{}, r.client.server.Explain(err, "read "+name.String())
 	}
 	return stored(u)
 }
@@ -87,15 +87,15 @@ func (r Registry) List(ctx context.Context, q config.Query) ([]config.Stored, in
 		if q.Kind != "" && q.Kind != k.Name {
 			continue
 		}
-		resource, err := resourceOf(k.Name)
+		resource, err := ResourceOf(k.Name)
 		if err != nil {
 			return nil, 0, err
 		}
-		all, err := r.client.dynamic.Resource(resource).Namespace(q.Namespace).List(ctx, metav1.ListOptions{})
+		all, err := r.client.server.Dynamic.Resource(resource).Namespace(q.Namespace).List(ctx, metav1.ListOptions{})
 		if apierrors.IsNotFound(err) {
 			continue // the cluster has no such API
 		} else if err != nil {
-			return nil, 0, explain(err, r.client.connection.Host, "list "+resource.Resource)
+			return nil, 0, r.client.server.Explain(err, "list "+resource.Resource)
 		}
 		version, _ = strconv.ParseInt(all.GetResourceVersion(), 10, 64)
 		for i := range all.Items {
@@ -115,16 +115,16 @@ func (r Registry) List(ctx context.Context, q config.Query) ([]config.Stored, in
 // Watch calls each with every change of objects of one kind after a version, until ctx ends, the version is no longer kept
 // (config.ErrCompacted), or each returns an error.
 func (r Registry) Watch(ctx context.Context, q config.Query, after int64, each func(config.Event) error) error {
-	resource, err := resourceOf(q.Kind)
+	resource, err := ResourceOf(q.Kind)
 	if err != nil {
 		return err
 	}
 	for {
-		changes, err := r.client.dynamic.Resource(resource).Namespace(q.Namespace).Watch(ctx, metav1.ListOptions{ResourceVersion: strconv.FormatInt(after, 10)})
+		changes, err := r.client.server.Dynamic.Resource(resource).Namespace(q.Namespace).Watch(ctx, metav1.ListOptions{ResourceVersion: strconv.FormatInt(after, 10)})
 		if apierrors.IsResourceExpired(err) || apierrors.IsGone(err) {
 			return config.ErrCompacted
 		} else if err != nil {
-			return explain(err, r.client.connection.Host, "watch "+resource.Resource)
+			return r.client.server.Explain(err, "watch "+resource.Resource)
 		}
 		after, err = events(changes, after, each)
 		changes.Stop()

@@ -32,7 +32,7 @@ const (
 func (c *Client) Review(ctx context.Context, token string) (Pod, error) {
 	ask := &authenticationv1.TokenReview{Spec: authenticationv1.TokenReviewSpec{Token: token, Audiences: []string{mesh.TokenAudience}}}
 	var answer authenticationv1.TokenReview
-	if err := c.apis[authenticationv1.SchemeGroupVersion].Post().Resource("tokenreviews").VersionedParams(&metav1.CreateOptions{}, metav1.ParameterCodec).Body(ask).Do(ctx).Into(&answer); err != nil {
+	if err := c.server.API(authenticationv1.SchemeGroupVersion).Post().Resource("tokenreviews").VersionedParams(&metav1.CreateOptions{}, metav1.ParameterCodec).Body(ask).Do(ctx).Into(&answer); err != nil {
 		return Pod{}, fmt.Errorf("send a TokenReview to the API server: %w", err)
 	}
 	if !answer.Status.Authenticated {
@@ -60,11 +60,11 @@ func (c *Client) Review(ctx context.Context, token string) (Pod, error) {
 // RenewsByToken reports whether a pod's proxy has the variable [mesh.RenewsByToken]. A pod that does not exist is ErrNoPod.
 func (c *Client) RenewsByToken(ctx context.Context, pod Pod) (bool, error) {
 	var p corev1.Pod
-	err := c.core().Get().Namespace(pod.Namespace).Resource("pods").Name(pod.Name).Do(ctx).Into(&p)
+	err := c.server.Core().Get().Namespace(pod.Namespace).Resource("pods").Name(pod.Name).Do(ctx).Into(&p)
 	if apierrors.IsNotFound(err) || err == nil && string(p.UID) != pod.UID {
 		return false, ErrNoPod
 	} else if err != nil {
-		return false, explain(err, c.connection.Host, "get pod "+pod.Namespace+"/"+pod.Name)
+		return false, c.server.Explain(err, "get pod "+pod.Namespace+"/"+pod.Name)
 	}
 	return slices.ContainsFunc(slices.Concat(p.Spec.InitContainers, p.Spec.Containers), func(c corev1.Container) bool {
 		return slices.ContainsFunc(c.Env, func(v corev1.EnvVar) bool { return v.Name == mesh.RenewsByToken })

@@ -25,7 +25,7 @@ func (c *Client) Serve(ctx context.Context, service, pod string, address netip.A
 
 // serve writes the leader's EndpointSlice. Unless it is routed, it belongs to no Service, and only tells the CLI who leads.
 func (c *Client) serve(ctx context.Context, service, pod string, address netip.Addr, ports []Port, routed bool) error {
-	labels := map[string]string{discoveryv1.LabelManagedBy: manager}
+	labels := map[string]string{discoveryv1.LabelManagedBy: FieldManager}
 	if routed {
 		labels[discoveryv1.LabelServiceName] = service
 	}
@@ -47,8 +47,15 @@ func (c *Client) serve(ctx context.Context, service, pod string, address netip.A
 			"targetRef": map[string]any{"kind": "Pod", "namespace": mesh.SystemNamespace, "name": pod},
 		}},
 	}
-	if err := put(ctx, c.apis[discoveryv1.SchemeGroupVersion], "endpointslices", mesh.SystemNamespace, name, object); err != nil {
-		return explain(err, c.connection.Host, "write EndpointSlice "+name)
+	if err := put(ctx, c.server.API(discoveryv1.SchemeGroupVersion), "endpointslices", mesh.SystemNamespace, name, object); err != nil {
+		return c.server.Explain(err, "write EndpointSlice "+name)
 	}
 	return nil
 }
+
+// AdminPort is where a control plane in Kubernetes has its admin API: on its pod's loopback, so that who may forward a port there is an
+// operator.
+const AdminPort = 15004
+
+// MetricsPort is where it answers as Prometheus and Jaeger do, on loopback as well.
+const MetricsPort = 15005

@@ -164,11 +164,11 @@ func watchAll(api cache.Getter, resource string) cache.ListerWatcher {
 }
 
 func (s *Source) nodeFeed() *feed {
-	return &feed{from: watchAll(s.client.core(), "nodes"), kind: &corev1.Node{}, set: s.setNode, drop: s.dropNode, lock: &s.mu}
+	return &feed{from: watchAll(s.client.server.Core(), "nodes"), kind: &corev1.Node{}, set: s.setNode, drop: s.dropNode, lock: &s.mu}
 }
 
 func (s *Source) sliceFeed() *feed {
-	return &feed{from: watchAll(s.client.apis[discoveryv1.SchemeGroupVersion], "endpointslices"), kind: &discoveryv1.EndpointSlice{}, set: s.setSlice, drop: s.dropSlice}
+	return &feed{from: watchAll(s.client.server.API(discoveryv1.SchemeGroupVersion), "endpointslices"), kind: &discoveryv1.EndpointSlice{}, set: s.setSlice, drop: s.dropSlice}
 }
 
 // await waits until all have told what there was; false: ctx has ended.

@@ -15,7 +15,10 @@ import (
 	"k8s.io/apimachinery/pkg/runtime/schema"
 	"k8s.io/client-go/rest"
 
+	"isthmus.dev/isthmus/config"
+	"isthmus.dev/isthmus/discovery/kube/apiserver/apiservertest"
 	"isthmus.dev/isthmus/mesh"
+	"isthmus.dev/isthmus/rule"
 )
 
 // offlineClient returns a client for tests that call a source's feeds as its reflectors do. Its server has no resources.
@@ -32,7 +35,7 @@ func offlineClient(t *testing.T) *Client {
 
 func parseOne(t *testing.T, text string) *unstructured.Unstructured {
 	t.Helper()
-	all, err := parse([]byte(text))
+	all, err := apiservertest.Parse([]byte(text))
 	if err != nil || len(all) != 1 {
 		t.Fatalf("%s: %d objects, %v", text, len(all), err)
 	}
@@ -100,5 +103,12 @@ func TestRelistSendsOnlyChangedConfiguration(t *testing.T) {
 		if err := f.Replace(c.list, ""); err != nil || len(sent) != c.want {
 			t.Errorf("%s: %d updates, %v, want %d", c.why, len(sent), err, c.want)
 		}
+	}
+}
+
+func TestMeshSettingsCarryTheClusterDomain(t *testing.T) {
+	object := parseOne(t, "{apiVersion: isthmus.dev/v1alpha1, kind: MeshSettings, metadata: {name: default, namespace: isthmus-system}, spec: {}}")
+	if got := compiled(&config.Compiler{ClusterDomain: "k8s.example.com"}, object).Value.(*rule.Object).Mesh.Domain(); got != "k8s.example.com" {
+		t.Errorf("got %q", got)
 	}
 }

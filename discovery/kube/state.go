@@ -75,7 +75,7 @@ func (s *State) Fence(file string) (err error) {
 }
 
 func (s *State) secrets(verb string) *rest.Request {
-	return s.client.core().Verb(verb).Namespace(mesh.SystemNamespace).Resource("secrets")
+	return s.client.server.Core().Verb(verb).Namespace(mesh.SystemNamespace).Resource("secrets")
 }
 
 // Files are those of a folder, by name. Each folder is asked for once.
@@ -103,7 +103,7 @@ func (s *State) read() error {
 	defer cancel()
 	var list corev1.SecretList
 	if err := s.secrets("GET").Param("labelSelector", stateLabel).Do(ctx).Into(&list); err != nil {
-		return explain(err, s.client.connection.Host, "read the state of the control plane")
+		return s.client.server.Explain(err, "read the state of the control plane")
 	}
 	parts := map[string]*corev1.Secret{}
 	for i, secret := range list.Items {
@@ -160,7 +160,7 @@ func (s *State) Keep(folder, name string, data []byte) error {
 	defer cancel()
 	for _, part := range all[1:] {
 		if err := s.secrets("POST").Body(part).Do(ctx).Error(); err != nil && !apierrors.IsAlreadyExists(err) {
-			return explain(err, s.client.connection.Host, "keep "+path)
+			return s.client.server.Explain(err, "keep "+path)
 		}
 	}
 	first := all[0]
@@ -218,7 +218,7 @@ func (s *State) swap(ctx context.Context, path string, change func(version strin
 		next, err = change(s.heads[path].version)
 	}
 	if err != nil {
-		return explain(err, s.client.connection.Host, "keep "+path)
+		return s.client.server.Explain(err, "keep "+path)
 	}
 	if before := s.heads[path]; before.sum != next.sum {
 		s.discard(ctx, before.following())
@@ -250,7 +250,7 @@ func (s *State) present(ctx context.Context, path string) (head, error) {
 	if apierrors.IsNotFound(err) {
 		return head{}, nil
 	} else if err != nil {
-		return head{}, explain(err, s.client.connection.Host, "read "+path)
+		return head{}, s.client.server.Explain(err, "read "+path)
 	}
 	if now := headOf(&secret.ObjectMeta); s.own(now) {
 		return now, nil
@@ -275,9 +275,9 @@ func (s *State) Damaged(ctx context.Context) ([]string, error) {
 	before := maps.Clone(s.heads)
 	maps.DeleteFunc(before, func(path string, _ head) bool { _, unused := s.files[path]; return unused })
 	s.mu.Unlock()
-	list, err := s.client.metadata.Resource(corev1.SchemeGroupVersion.WithResource("secrets")).Namespace(mesh.SystemNamespace).List(ctx, metav1.ListOptions{LabelSelector: stateLabel})
+	list, err := s.client.server.Metadata.Resource(corev1.SchemeGroupVersion.WithResource("secrets")).Namespace(mesh.SystemNamespace).List(ctx, metav1.ListOptions{LabelSelector: stateLabel})
 	if err != nil {
-		return nil, explain(err, s.client.connection.Host, "check the state of the control plane")
+		return nil, s.client.server.Explain(err, "check the state of the control plane")
 	}
 	versions := map[string]string{}
 	for _, m := range list.Items {
@@ -307,7 +307,7 @@ func (s *State) intact(ctx context.Context, h head) (bool, error) {
 	for _, name := range append(h.following(), secretName(h.path)) {
 		all[name] = &corev1.Secret{}
 		if err := s.secrets("GET").Name(name).Do(ctx).Into(all[name]); err != nil && !apierrors.IsNotFound(err) {
-			return false, explain(err, s.client.connection.Host, "get Secret "+name)
+			return false, s.client.server.Explain(err, "get Secret "+name)
 		}
 		if all[name].Labels[stateLabel] == "" {
 			return false, nil

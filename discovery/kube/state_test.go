@@ -16,6 +16,7 @@ import (
 	"k8s.io/apimachinery/pkg/runtime"
 	"k8s.io/client-go/rest"
 
+	"isthmus.dev/isthmus/discovery/kube/apiserver/apiservertest"
 	"isthmus.dev/isthmus/internal/hint"
 )
 
@@ -31,7 +32,7 @@ func (s *secrets) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	answer := func(code int, object runtime.Object) {
-		text, err := runtime.Encode(known.LegacyCodec(corev1.SchemeGroupVersion), object)
+		text, err := runtime.Encode(apiservertest.Codecs.LegacyCodec(corev1.SchemeGroupVersion), object)
 		if err != nil {
 			panic(err)
 		}
@@ -64,7 +65,7 @@ func (s *secrets) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		answer(http.StatusOK, &metav1.Status{Status: metav1.StatusSuccess})
 	default:
 		var in corev1.Secret
-		if err := runtime.DecodeInto(known.UniversalDeserializer(), body, &in); err != nil {
+		if err := runtime.DecodeInto(apiservertest.Codecs.UniversalDeserializer(), body, &in); err != nil {
 			panic(err)
 		}
 		switch {

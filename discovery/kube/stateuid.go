@@ -16,9 +16,9 @@ func (s *State) SecretUID(ctx context.Context, path string) (string, error) {
 	ctx, cancel := context.WithTimeout(ctx, stateTimeout)
 	defer cancel()
 	var secret corev1.Secret
-	err := c.core().Get().Namespace(mesh.SystemNamespace).Resource("secrets").Name(secretName(path)).Do(ctx).Into(&secret)
+	err := c.server.Core().Get().Namespace(mesh.SystemNamespace).Resource("secrets").Name(secretName(path)).Do(ctx).Into(&secret)
 	if err != nil && !apierrors.IsNotFound(err) {
-		return "", explain(err, c.connection.Host, "read "+path)
+		return "", c.server.Explain(err, "read "+path)
 	}
 	return string(secret.UID), nil
 }

@@ -17,12 +17,12 @@ var ErrNoSecret = errors.New("not found")
 // SystemSecret returns one key of a Secret in the system namespace.
 func (c *Client) SystemSecret(ctx context.Context, name, key string) ([]byte, error) {
 	var secret corev1.Secret
-	err := c.core().Get().Namespace(mesh.SystemNamespace).Resource("secrets").Name(name).Do(ctx).Into(&secret)
+	err := c.server.Core().Get().Namespace(mesh.SystemNamespace).Resource("secrets").Name(name).Do(ctx).Into(&secret)
 	switch {
 	case apierrors.IsNotFound(err):
 		return nil, fmt.Errorf("read Secret %s/%s: %w", mesh.SystemNamespace, name, ErrNoSecret)
 	case err != nil:
-		return nil, explain(err, c.connection.Host, "read Secret "+mesh.SystemNamespace+"/"+name)
+		return nil, c.server.Explain(err, "read Secret "+mesh.SystemNamespace+"/"+name)
 	case len(secret.Data[key]) == 0:
 		return nil, fmt.Errorf("read key %s of Secret %s/%s: %w", key, mesh.SystemNamespace, name, ErrNoSecret)
 	}
@@ -36,10 +36,10 @@ func (c *Client) StateFile(ctx context.Context, path string) ([]byte, error) {
 		ctx, cancel := context.WithTimeout(ctx, stateTimeout)
 		defer cancel()
 		var secret corev1.Secret
-		if err := c.core().Get().Namespace(mesh.SystemNamespace).Resource("secrets").Name(name).Do(ctx).Into(&secret); apierrors.IsNotFound(err) {
+		if err := c.server.Core().Get().Namespace(mesh.SystemNamespace).Resource("secrets").Name(name).Do(ctx).Into(&secret); apierrors.IsNotFound(err) {
 			return nil, nil
 		} else if err != nil {
-			return nil, explain(err, c.connection.Host, "read "+path)
+			return nil, c.server.Explain(err, "read "+path)
 		}
 		return &secret, nil
 	}

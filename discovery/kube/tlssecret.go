@@ -16,10 +16,10 @@ import (
 func (c *Client) PutTLSSecret(ctx context.Context, credential *mesh.Credential) (replaced bool, err error) {
 	name := credential.Name
 	secret, err := c.tlsSecret(ctx, name)
-	request := c.core().Put().Name(name.Name)
+	request := c.server.Core().Put().Name(name.Name)
 	switch replaced = err == nil; {
 	case apierrors.IsNotFound(err):
-		request, secret = c.core().Post(), &corev1.Secret{ObjectMeta: metav1.ObjectMeta{Name: name.Name}, Type: corev1.SecretTypeTLS}
+		request, secret = c.server.Core().Post(), &corev1.Secret{ObjectMeta: metav1.ObjectMeta{Name: name.Name}, Type: corev1.SecretTypeTLS}
 	case err != nil:
 		return false, c.explainSecret(err, name)
 	}
@@ -27,7 +27,7 @@ func (c *Client) PutTLSSecret(ctx context.Context, credential *mesh.Credential) 
 	if len(credential.CA) > 0 {
 		secret.Data["ca.crt"] = credential.CA
 	}
-	err = request.Namespace(name.Namespace).Resource("secrets").Param("fieldManager", writer).Body(secret).Do(ctx).Error()
+	err = request.Namespace(name.Namespace).Resource("secrets").Param("fieldManager", CommandFieldManager).Body(secret).Do(ctx).Error()
 	return replaced, c.explainSecret(err, name)
 }
 
@@ -36,7 +36,7 @@ func (c *Client) DeleteTLSSecret(ctx context.Context, name mesh.CredentialName) 
 	secret, err := c.tlsSecret(ctx, name)
 	if err == nil {
 		only := &metav1.DeleteOptions{Preconditions: &metav1.Preconditions{UID: &secret.UID}}
-		err = c.core().Delete().Namespace(name.Namespace).Resource("secrets").Name(name.Name).Body(only).Do(ctx).Error()
+		err = c.server.Core().Delete().Namespace(name.Namespace).Resource("secrets").Name(name.Name).Body(only).Do(ctx).Error()
 	}
 	return c.explainSecret(err, name)
 }
@@ -44,7 +44,7 @@ func (c *Client) DeleteTLSSecret(ctx context.Context, name mesh.CredentialName) 
 // tlsSecret reads a Secret. It fails for any other type, which protects the Secrets with the control plane's state.
 func (c *Client) tlsSecret(ctx context.Context, name mesh.CredentialName) (*corev1.Secret, error) {
 	secret := &corev1.Secret{}
-	if err := c.core().Get().Namespace(name.Namespace).Resource("secrets").Name(name.Name).Do(ctx).Into(secret); err != nil {
+	if err := c.server.Core().Get().Namespace(name.Namespace).Resource("secrets").Name(name.Name).Do(ctx).Into(secret); err != nil {
 		return nil, err
 	}
 	if secret.Type != corev1.SecretTypeTLS {
@@ -63,5 +63,5 @@ func (c *Client) explainSecret(err error, name mesh.CredentialName) error {
 	case apierrors.IsForbidden(err):
 		return hint.Wrapf(hint.Code(fmt.Errorf("secret %s: %w", name, err), "not_allowed"), "you need RBAC permission to read and modify Secrets in namespace %s", name.Namespace)
 	}
-	return explain(err, c.connection.Host, "write secret "+name.String())
+	return c.server.Explain(err, "write secret "+name.String())
 }

@@ -4,12 +4,10 @@ import (
 	"bytes"
 	"context"
 	"crypto/x509"
-	"strings"
 
 	admissionregistrationv1 "k8s.io/api/admissionregistration/v1"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
-	"k8s.io/client-go/rest"
 )
 
 // validationName is the name of the chart's ValidatingWebhookConfiguration.
@@ -19,12 +17,12 @@ const validationName = "isthmus-validate"
 // webhook, or if an earlier chart installed neither it nor the permission: injection needs its certificate renewed all the same.
 func (c *Client) trustValidation(ctx context.Context, certificate *x509.Certificate) error {
 	const resource, doing = "validatingwebhookconfigurations", "update the CA bundle of ValidatingWebhookConfiguration " + validationName
-	api := c.apis[admissionregistrationv1.SchemeGroupVersion]
+	api := c.server.API(admissionregistrationv1.SchemeGroupVersion)
 	var config admissionregistrationv1.ValidatingWebhookConfiguration
 	if err := api.Get().Resource(resource).Name(validationName).Do(ctx).Into(&config); apierrors.IsNotFound(err) || apierrors.IsForbidden(err) {
 		return nil
 	} else if err != nil {
-		return explain(err, c.connection.Host, doing)
+		return c.server.Explain(err, doing)
 	}
 	same := true
 	for i := range config.Webhooks {
@@ -35,19 +33,9 @@ func (c *Client) trustValidation(ctx context.Context, certificate *x509.Certific
 	if same {
 		return nil
 	}
-	options := &metav1.UpdateOptions{FieldManager: manager}
+	options := &metav1.UpdateOptions{FieldManager: FieldManager}
 	if err := api.Put().Resource(resource).Name(validationName).VersionedParams(options, metav1.ParameterCodec).Body(&config).Do(ctx).Error(); err != nil {
-		return explain(err, c.connection.Host, doing)
+		return c.server.Explain(err, doing)
 	}
 	return nil
-}
-
-// otherWarnings logs the API server's warnings except those of our own webhook: commands print these findings themselves.
-type otherWarnings struct{}
-
-// HandleWarningHeaderWithContext implements rest.WarningHandlerWithContext.
-func (otherWarnings) HandleWarningHeaderWithContext(ctx context.Context, code int, agent, text string) {
-	if !strings.HasPrefix(text, "isthmus: ") {
-		rest.WarningLogger{}.HandleWarningHeaderWithContext(ctx, code, agent, text)
-	}
 }

@@ -21,10 +21,10 @@ func TestTrustWebhookUpdatesBothConfigurations(t *testing.T) {
 		want   []string
 		fails  bool
 	}{
-		{"both are installed", http.StatusOK, []string{webhookName, validationName}, false},
-		{"the validating webhook was deleted", http.StatusNotFound, []string{webhookName}, false},
-		{"the chart is of an earlier release", http.StatusForbidden, []string{webhookName}, false},
-		{"the API server fails", http.StatusInternalServerError, []string{webhookName}, true},
+		{"both are installed", http.StatusOK, []string{WebhookName, validationName}, false},
+		{"the validating webhook was deleted", http.StatusNotFound, []string{WebhookName}, false},
+		{"the chart is of an earlier release", http.StatusForbidden, []string{WebhookName}, false},
+		{"the API server fails", http.StatusInternalServerError, []string{WebhookName}, true},
 	} {
 		written := make(chan string, 2)
 		server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
@@ -37,7 +37,7 @@ func TestTrustWebhookUpdatesBothConfigurations(t *testing.T) {
 				written <- name
 			}
 			w.Header().Set("Content-Type", "application/json")
-			kind := map[string]string{webhookName: "Mutating", validationName: "Validating"}[name]
+			kind := map[string]string{WebhookName: "Mutating", validationName: "Validating"}[name]
 			fmt.Fprintf(w, `{"apiVersion":"admissionregistration.k8s.io/v1","kind":"%sWebhookConfiguration","webhooks":[{"name":"a"},{"name":"b"}]}`, kind)
 		}))
 		client, err := newClient(&rest.Config{Host: server.URL})

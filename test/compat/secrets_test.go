@@ -14,6 +14,7 @@ import (
 	"isthmus.dev/isthmus/controlplane"
 	"isthmus.dev/isthmus/controlplane/platform"
 	"isthmus.dev/isthmus/discovery/kube"
+	"isthmus.dev/isthmus/discovery/kube/apiserver"
 	"isthmus.dev/isthmus/trust/store"
 )
 
@@ -43,7 +44,7 @@ func serveSecrets(t *testing.T, list []byte) *kube.Client {
 	if err := os.WriteFile(kubeconfig, []byte(text), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	return must(kube.Open(kube.Config{Kubeconfig: kubeconfig}))(t)
+	return must(kube.Open(apiserver.Config{Kubeconfig: kubeconfig}))(t)
 }
 
 // A leader on Kubernetes restores its data directory from the Secrets. The test does the same, and starts a control plane on the result.

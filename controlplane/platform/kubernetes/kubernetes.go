@@ -17,6 +17,7 @@ import (
 	"isthmus.dev/isthmus/controlplane/platform"
 	"isthmus.dev/isthmus/controlplane/platform/kubernetes/guards"
 	"isthmus.dev/isthmus/discovery/kube"
+	"isthmus.dev/isthmus/discovery/kube/apiserver"
 	"isthmus.dev/isthmus/internal/hint"
 	"isthmus.dev/isthmus/internal/httpserver"
 	"isthmus.dev/isthmus/internal/loglevel"
@@ -63,7 +64,7 @@ type Platform struct {
 // New connects to the API server with the pod's service account. dir is the data directory.
 func New(c Config, dir string, log *slog.Logger) (*Platform, error) {
 	kube.LogTo(loglevel.Of(log, "kubernetes"))
-	client, err := kube.Open(kube.Config{Inside: true})
+	client, err := kube.Open(apiserver.Config{Inside: true})
 	if err != nil {
 		return nil, err
 	}

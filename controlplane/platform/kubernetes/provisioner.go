@@ -6,6 +6,7 @@ import (
 
 	"isthmus.dev/isthmus/controlplane/platform/kubernetes/gatewayapi"
 	"isthmus.dev/isthmus/discovery/kube"
+	"isthmus.dev/isthmus/discovery/kube/apiserver"
 	"isthmus.dev/isthmus/internal/hint"
 	"isthmus.dev/isthmus/internal/loglevel"
 )
@@ -13,7 +14,7 @@ import (
 // RunProvisioner provisions Gateways with the pod's service account, until ctx ends.
 func RunProvisioner(ctx context.Context, config gatewayapi.ProvisionerConfig, log *slog.Logger) error {
 	kube.LogTo(loglevel.Of(log, "kubernetes"))
-	client, err := kube.Open(kube.Config{Inside: true})
+	client, err := kube.Open(apiserver.Config{Inside: true})
 	if err != nil {
 		return hint.Wrap(err, "the provisioner runs only in a Kubernetes pod; the Helm value gatewayAPI.gateways installs it")
 	}

@@ -15,7 +15,6 @@ import (
 	"isthmus.dev/isthmus/controlplane/inject"
 	"isthmus.dev/isthmus/controlplane/inject/webhook"
 	"isthmus.dev/isthmus/controlplane/platform/kubernetes/guards"
-	"isthmus.dev/isthmus/deploy/installation"
 	"isthmus.dev/isthmus/discovery/kube"
 	"isthmus.dev/isthmus/internal/backoff"
 	"isthmus.dev/isthmus/internal/loglevel"
@@ -51,7 +50,7 @@ func (p *Platform) serveWebhook(ctx context.Context) error {
 	sidecar := p.config.Sidecar
 	sidecar.IPStack, sidecar.OwnRelease = p.config.stack(), true
 	if p.config.WebhookOnly { // the pod has its node's address, which can be of another family than those of pods
-		sidecar.IPStack = ipstack.Of(cmp.Or(installation.PrimaryAddress(listing, p.client.Object), p.config.Address), p.config.DualStack)
+		sidecar.IPStack = ipstack.Of(cmp.Or(p.client.PrimaryAddress(listing), p.config.Address), p.config.DualStack)
 	}
 	if !namespaces.AwaitListed(listing) && ctx.Err() == nil {
 		log.Warn("namespaces, LimitRanges and ResourceQuotas are not listed yet, so injection may ignore them; check the control plane's ClusterRole")

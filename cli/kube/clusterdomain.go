@@ -28,7 +28,7 @@ func installedWith(ctx context.Context, c *Client) (mesh.ClusterDomain, ipstack.
 }
 
 func installedArgs(ctx context.Context, c *Client) (all []string) {
-	deployments := c.dynamic.Resource(schema.GroupVersionResource{Group: "apps", Version: "v1", Resource: "deployments"})
+	deployments := c.server.Dynamic.Resource(schema.GroupVersionResource{Group: "apps", Version: "v1", Resource: "deployments"})
 	deployment, err := deployments.Namespace(mesh.SystemNamespace).Get(ctx, "isthmus-controlplane", metav1.GetOptions{})
 	if err != nil {
 		return nil

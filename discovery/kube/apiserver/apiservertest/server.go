@@ -1,7 +1,10 @@
-package kube
+// Package apiservertest is an in-memory Kubernetes API server for tests.
+package apiservertest
 
 import (
+	"bytes"
 	"encoding/json"
+	"errors"
 	"io"
 	"maps"
 	"net/http"
@@ -17,8 +20,20 @@ import (
 	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
 	"k8s.io/apimachinery/pkg/labels"
 	"k8s.io/apimachinery/pkg/runtime"
+	"k8s.io/apimachinery/pkg/runtime/serializer"
+	"k8s.io/apimachinery/pkg/util/yaml"
 	"k8s.io/client-go/rest"
+
+	"isthmus.dev/isthmus/deploy/installation"
+	"isthmus.dev/isthmus/discovery/kube/apiserver"
 )
+
+// Codecs encode and decode the core group's types, which clients send as protobuf.
+var Codecs = func() serializer.CodecFactory {
+	scheme := runtime.NewScheme()
+	_ = corev1.AddToScheme(scheme) // an empty scheme has no conflicts
+	return serializer.NewCodecFactory(scheme)
+}()
 
 // servedKinds maps API versions to KIND:RESOURCE. An exclamation mark ends a cluster-scoped resource.
 var servedKinds = map[string]string{
@@ -42,20 +57,22 @@ func apiPath(apiVersion string) string {
 	return "/apis/" + apiVersion
 }
 
-// installServer is an API server without controllers. A deleted object disappears only after it was read once more.
-type installServer struct {
+// Server is an API server without controllers. A deleted object disappears only after it was read once more.
+type Server struct {
 	mu      sync.Mutex
 	objects map[string]*unstructured.Unstructured // by path
 	log     []string                              // "write NAME", "delete NAME" or "gone NAME"
-	denied  []string                              // verbs on pods
-	// admit may change a pod or an applied object, or return why it is rejected.
-	admit func(u *unstructured.Unstructured, dryRun bool) string
+
+	Denied []string // verbs on pods
+	// Admit may change a pod or an applied object, or return why it is rejected.
+	Admit func(u *unstructured.Unstructured, dryRun bool) string
 }
 
-func newInstallServer(t *testing.T, documents string) (*installServer, *Client) {
+// New starts a server with the objects of some YAML documents, and returns a client of it.
+func New(t *testing.T, documents string) (*Server, *apiserver.Client) {
 	t.Helper()
-	s := &installServer{objects: map[string]*unstructured.Unstructured{}, admit: func(*unstructured.Unstructured, bool) string { return "" }}
-	all, err := parse([]byte(documents))
+	s := &Server{objects: map[string]*unstructured.Unstructured{}, Admit: func(*unstructured.Unstructured, bool) string { return "" }}
+	all, err := Parse([]byte(documents))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -69,15 +86,15 @@ func newInstallServer(t *testing.T, documents string) (*installServer, *Client) 
 	}
 	server := httptest.NewServer(s)
 	t.Cleanup(server.Close)
-	c, err := newClient(&rest.Config{Host: server.URL, QPS: -1})
+	c, err := apiserver.New(&rest.Config{Host: server.URL, QPS: -1})
 	if err != nil {
 		t.Fatal(err)
 	}
 	return s, c
 }
 
-// history returns the log and clears it.
-func (s *installServer) history() string {
+// History returns the log and clears it.
+func (s *Server) History() string {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	text := strings.Join(s.log, "; ")
@@ -85,7 +102,14 @@ func (s *installServer) history() string {
 	return text
 }
 
-func (s *installServer) ServeHTTP(w http.ResponseWriter, r *http.Request) {
+// Objects returns the stored objects by path.
+func (s *Server) Objects() map[string]*unstructured.Unstructured {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return maps.Clone(s.objects)
+}
+
+func (s *Server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	response, refusal := s.respond(r)
@@ -101,7 +125,7 @@ func (s *installServer) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	_ = json.NewEncoder(w).Encode(response)
 }
 
-func (s *installServer) respond(r *http.Request) (response any, refusal string) {
+func (s *Server) respond(r *http.Request) (response any, refusal string) {
 	body, _ := io.ReadAll(r.Body)
 	at, u := r.URL.Path, &unstructured.Unstructured{}
 	switch stored := s.objects[at]; {
@@ -123,11 +147,11 @@ func (s *installServer) respond(r *http.Request) (response any, refusal string) 
 	case strings.HasSuffix(at, "/selfsubjectaccessreviews"):
 		_ = u.UnmarshalJSON(body)
 		verb, _, _ := unstructured.NestedString(u.Object, "spec", "resourceAttributes", "verb")
-		u.Object["status"] = map[string]any{"allowed": !slices.Contains(s.denied, verb)}
+		u.Object["status"] = map[string]any{"allowed": !slices.Contains(s.Denied, verb)}
 		return u, ""
 	case r.Method == http.MethodPost:
 		var pod corev1.Pod
-		_, _, _ = known.UniversalDeserializer().Decode(body, nil, &pod)
+		_, _, _ = Codecs.UniversalDeserializer().Decode(body, nil, &pod)
 		u.Object, _ = runtime.DefaultUnstructuredConverter.ToUnstructured(&pod)
 		u.SetGroupVersionKind(corev1.SchemeGroupVersion.WithKind("Pod"))
 		at = path.Join(at, u.GetName())
@@ -135,7 +159,7 @@ func (s *installServer) respond(r *http.Request) (response any, refusal string) 
 		_ = u.UnmarshalJSON(body)
 	}
 	dryRun, manager := r.URL.Query().Has("dryRun"), r.URL.Query().Get("fieldManager")
-	if refusal := s.admit(u, dryRun); refusal != "" {
+	if refusal := s.Admit(u, dryRun); refusal != "" {
 		return nil, refusal
 	}
 	if !dryRun {
@@ -144,13 +168,13 @@ func (s *installServer) respond(r *http.Request) (response any, refusal string) 
 			u.Object["status"] = map[string]any{"conditions": []any{map[string]any{"type": "Established", "status": "True"}}}
 		}
 		s.objects[at] = u
-		s.log = append(s.log, strings.TrimSpace("write "+u.GetName()+" "+strings.TrimPrefix(manager, installer)))
+		s.log = append(s.log, strings.TrimSpace("write "+u.GetName()+" "+strings.TrimPrefix(manager, installation.Manager)))
 	}
 	return u, ""
 }
 
 // list serves API discovery and collections, and returns nil for other paths. It ignores field selectors.
-func (s *installServer) list(at, selector string) any {
+func (s *Server) list(at, selector string) any {
 	selected, _ := labels.Parse(selector)
 	for apiVersion, kinds := range servedKinds {
 		var discovery metav1.APIResourceList
@@ -176,8 +200,8 @@ func (s *installServer) list(at, selector string) any {
 	return nil
 }
 
-// documentsOf builds objects from "APIVERSION KIND [NAMESPACE/]NAME", each optionally followed by "metadata: FIELDS; " and by more fields.
-func documentsOf(objects ...string) string {
+// Documents builds objects from "APIVERSION KIND [NAMESPACE/]NAME", each optionally followed by "metadata: FIELDS; " and by more fields.
+func Documents(objects ...string) string {
 	var out strings.Builder
 	for _, object := range objects {
 		words := append(strings.SplitN(object, " ", 4), "")
@@ -189,4 +213,22 @@ func documentsOf(objects ...string) string {
 		out.WriteString("---\n{apiVersion: " + words[0] + ", kind: " + words[1] + ", metadata: {name: " + name + `, namespace: "` + strings.TrimSuffix(namespace, "/") + `", ` + metadata + "}, " + rest + "}\n")
 	}
 	return "# not JSON\n" + out.String()
+}
+
+// Parse decodes YAML documents, and omits empty ones.
+func Parse(documents []byte) ([]*unstructured.Unstructured, error) {
+	var all []*unstructured.Unstructured
+	decoder := yaml.NewYAMLToJSONDecoder(bytes.NewReader(documents))
+	for {
+		u := &unstructured.Unstructured{}
+		err := decoder.Decode(&u.Object)
+		switch {
+		case errors.Is(err, io.EOF):
+			return all, nil
+		case err != nil:
+			return nil, err
+		case len(u.Object) > 0:
+			all = append(all, u)
+		}
+	}
 }

@@ -9,7 +9,8 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
 
-	"isthmus.dev/isthmus/discovery/kube/corefile"
+	"isthmus.dev/isthmus/cli/kube/corefile"
+	"isthmus.dev/isthmus/discovery/kube/apiserver/apiservertest"
 	"isthmus.dev/isthmus/internal/hint"
 )
 
@@ -27,11 +28,9 @@ func coreDNSObjects(tag, text string, more ...string) []string {
 }
 
 // contents returns the data, subjects or rules of every object.
-func (s *installServer) contents() map[string]string {
-	s.mu.Lock()
-	defer s.mu.Unlock()
+func contents(s *apiservertest.Server) map[string]string {
 	all := map[string]string{}
-	for _, u := range s.objects {
+	for _, u := range s.Objects() {
 		all[nameOf(u)] = fmt.Sprint(dataOf(u), u.Object["subjects"], u.Object["rules"])
 	}
 	return all
@@ -51,14 +50,14 @@ func TestUnpatchDNSRestoresEverything(t *testing.T) {
 		{"a node cache that forwards the zone", coreDNSObjects(":v1.12.4", plainCorefile, nodeCache,
 			"v1 ConfigMap kube-system/node-local-dns data: {Corefile: 'clusterset.local:53 { forward . 10.96.0.10 }'}"), "coredns"},
 	} {
-		s, client := newInstallServer(t, documentsOf(c.objects...))
-		before := s.contents()
+		s, client := newInstallServer(t, apiservertest.Documents(c.objects...))
+		before := contents(s)
 		for range 2 {
 			if err := client.PatchDNS(t.Context(), func(string, string) {}); err != nil {
 				t.Fatalf("%s: %v", c.reason, err)
 			}
 		}
-		after := s.contents()
+		after := contents(s)
 		if got := fmt.Sprint(after); strings.Count(got, corefile.Begin) != 1 || !client.InspectDNS(t.Context()).Configured {
 			t.Errorf("%s: want the zone once in %s", c.reason, got)
 		}
@@ -67,7 +66,7 @@ func TestUnpatchDNSRestoresEverything(t *testing.T) {
 		if left, err := client.UnpatchDNS(t.Context(), func(string) {}); left != nil || err != nil {
 			t.Errorf("%s: %v, %v", c.reason, left, err)
 		}
-		if diff := cmp.Diff(before, s.contents()); diff != "" {
+		if diff := cmp.Diff(before, contents(s)); diff != "" {
 			t.Errorf("%s (-before +after):\n%s", c.reason, diff)
 		}
 	}
@@ -92,12 +91,12 @@ func TestPatchDNSLeavesOtherSetupsAlone(t *testing.T) {
 		{[]string{"apps/v1 DaemonSet openshift-dns/dns-default"}, "dns.operator/default"},
 		{[]string{joined}, "no Deployment kube-system/coredns"},
 	} {
-		s, client := newInstallServer(t, documentsOf(c.objects...))
+		s, client := newInstallServer(t, apiservertest.Documents(c.objects...))
 		err := client.PatchDNS(t.Context(), func(string, string) {})
 		wantTexts(t, "the error", fmt.Sprint(err, hint.Of(err)), c.want)
 		wantTexts(t, c.want, client.InspectDNS(t.Context()).Manual, "multicluster clusterset.local", "kubectl create clusterrolebinding")
 		left, err := client.UnpatchDNS(t.Context(), func(string) {})
-		if changes := s.history(); changes != "" || left != nil || err != nil {
+		if changes := s.History(); changes != "" || left != nil || err != nil {
 			t.Errorf("%s: changes %q; uninstall: %v, %v", c.want, changes, left, err)
 		}
 	}
@@ -105,17 +104,17 @@ func TestPatchDNSLeavesOtherSetupsAlone(t *testing.T) {
 
 func TestUnpatchDNSKeepsPermissionsOfUnmarkedZone(t *testing.T) {
 	const role = "rbac.authorization.k8s.io/v1 ClusterRole isthmus-coredns metadata: labels: {app.kubernetes.io/managed-by: isthmus-install}"
-	s, client := newInstallServer(t, documentsOf(coreDNSObjects(":v1.12.2", plainCorefile+"\nclusterset.local { kubernetes }", role)...))
+	s, client := newInstallServer(t, apiservertest.Documents(coreDNSObjects(":v1.12.2", plainCorefile+"\nclusterset.local { kubernetes }", role)...))
 	left, err := client.UnpatchDNS(t.Context(), func(string) {})
-	if changes := s.history(); changes != "" || err != nil || !strings.Contains(hint.Of(left), "kubectl delete clusterrole") {
+	if changes := s.History(); changes != "" || err != nil || !strings.Contains(hint.Of(left), "kubectl delete clusterrole") {
 		t.Errorf("changes %q; %v, %v", changes, left, err)
 	}
 }
 
 func TestPurgeDeletesOnlyOwnImports(t *testing.T) {
-	s, client := newInstallServer(t, documentsOf(webImport, "multicluster.x-k8s.io/v1alpha1 ServiceImport shop/theirs"))
+	s, client := newInstallServer(t, apiservertest.Documents(webImport, "multicluster.x-k8s.io/v1alpha1 ServiceImport shop/theirs"))
 	err := client.Purge(t.Context(), func(string) {})
-	if got := s.history(); got != "delete web; gone web" || err != nil {
+	if got := s.History(); got != "delete web; gone web" || err != nil {
 		t.Errorf("got %q, %v", got, err)
 	}
 }
@@ -137,8 +136,8 @@ func TestCheckResolvesImportWithoutSidecar(t *testing.T) {
 		{"old CoreDNS", coreDNSObjects(":v1.11.3", plainCorefile, webImport), 1, failure, "| CoreDNS 1.11.3 cannot serve"},
 		{"not loaded yet", coreDNSObjects(":v1.12.2", "clusterset.local { kubernetes }", webImport), 1, failure, "warn clusterset-dns"},
 	} {
-		s, client := newInstallServer(t, documentsOf(append(c.objects, injector, joined, shopNamespace)...))
-		s.admit = func(u *unstructured.Unstructured, dryRun bool) string {
+		s, client := newInstallServer(t, apiservertest.Documents(append(c.objects, injector, joined, shopNamespace)...))
+		s.Admit = func(u *unstructured.Unstructured, dryRun bool) string {
 			u.SetCreationTimestamp(metav1.Now()) // or the other canary deletes this one as abandoned
 			if u.GetLabels()[labelInject] == "disabled" {
 				wantTexts(t, c.reason, fmt.Sprint(u.Object), "--resolve=web.shop.svc.clusterset.local --expect=10.96.0.7", "proxy:1")
@@ -151,7 +150,7 @@ func TestCheckResolvesImportWithoutSidecar(t *testing.T) {
 		if !strings.Contains(got, c.want) || strings.Contains(got, dnsCheck) != (c.want != "") || strings.Contains(got, "fail ") {
 			t.Errorf("%s: want %q and no failure in:\n%s", c.reason, c.want, got)
 		}
-		if history := s.history(); strings.Count(history, "write ") != strings.Count(history, "delete ") {
+		if history := s.History(); strings.Count(history, "write ") != strings.Count(history, "delete ") {
 			t.Errorf("%s: a pod is left: %s", c.reason, history)
 		}
 	}

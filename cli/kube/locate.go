@@ -30,7 +30,7 @@ func (c *Client) resourceOf(ctx context.Context, kind schema.GroupVersionKind) (
 		root = "/api"
 	}
 	var served metav1.APIResourceList
-	if err := read(ctx, c.core(), path.Join(root, kind.Group, kind.Version), &served); err != nil && !apierrors.IsNotFound(err) {
+	if err := c.server.Read(ctx, path.Join(root, kind.Group, kind.Version), &served); err != nil && !apierrors.IsNotFound(err) {
 		return metav1.APIResource{}, err
 	}
 	for _, r := range served.APIResources {
@@ -51,7 +51,7 @@ func (c *Client) locate(ctx context.Context, u *unstructured.Unstructured) (dyna
 	if err != nil {
 		return nil, err
 	}
-	api := c.dynamic.Resource(u.GroupVersionKind().GroupVersion().WithResource(resource.Name))
+	api := c.server.Dynamic.Resource(u.GroupVersionKind().GroupVersion().WithResource(resource.Name))
 	if !resource.Namespaced {
 		return api, nil
 	}
@@ -71,7 +71,7 @@ func (c *Client) live(ctx context.Context, u *unstructured.Unstructured) (*unstr
 	if apierrors.IsNotFound(err) || errors.Is(err, errKindNotServed) {
 		return nil, nil
 	} else if err != nil {
-		return nil, explain(err, c.connection.Host, "get "+nameOf(u))
+		return nil, c.server.Explain(err, "get "+nameOf(u))
 	}
 	return found, nil
 }
@@ -122,14 +122,14 @@ func (r reference) same(other reference) bool {
 
 // allowed reports whether the client may perform a request.
 func (c *Client) allowed(ctx context.Context, verb string, resource schema.GroupResource, namespace string) (bool, error) {
-	reviews := c.dynamic.Resource(schema.GroupVersionResource{Group: "authorization.k8s.io", Version: "v1", Resource: "selfsubjectaccessreviews"})
+	reviews := c.server.Dynamic.Resource(schema.GroupVersionResource{Group: "authorization.k8s.io", Version: "v1", Resource: "selfsubjectaccessreviews"})
 	review, err := reviews.Create(ctx, &unstructured.Unstructured{Object: map[string]any{
 		"apiVersion": "authorization.k8s.io/v1", "kind": "SelfSubjectAccessReview", "spec": map[string]any{"resourceAttributes": map[string]any{
 			"verb": verb, "group": resource.Group, "resource": resource.Resource, "namespace": namespace,
 		}},
 	}}, metav1.CreateOptions{})
 	if err != nil {
-		return false, explain(err, c.connection.Host, "check your RBAC permissions")
+		return false, c.server.Explain(err, "check your RBAC permissions")
 	}
 	allowed, _, _ := unstructured.NestedBool(review.Object, "status", "allowed")
 	return allowed, nil

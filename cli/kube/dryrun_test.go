@@ -10,6 +10,8 @@ import (
 	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
 	"sigs.k8s.io/yaml"
 
+	registry "isthmus.dev/isthmus/discovery/kube"
+	"isthmus.dev/isthmus/discovery/kube/apiserver/apiservertest"
 	"isthmus.dev/isthmus/mesh/health"
 )
 
@@ -88,10 +90,10 @@ func TestDryRunsDiagnoseInjection(t *testing.T) {
 		{"no webhook", usual[1:], unchanged, []string{"fail injection", "does not exist"}},
 		{"many namespaces", many, injecting("", ""), []string{"and 15 more; 2 more namespaces were not tried"}},
 	} {
-		s, client := newInstallServer(t, documentsOf(c.objects...))
-		s.admit = c.admit
+		s, client := newInstallServer(t, apiservertest.Documents(c.objects...))
+		s.Admit = c.admit
 		wantTexts(t, c.reason, lines(client.TryInjection(t.Context(), "", false)...), c.want...)
-		if changes := s.history(); changes != "" {
+		if changes := s.History(); changes != "" {
 			t.Errorf("%s: dry runs made changes: %s", c.reason, changes)
 		}
 	}
@@ -99,18 +101,18 @@ func TestDryRunsDiagnoseInjection(t *testing.T) {
 
 func TestCanaryNeedsPermissionToCleanUp(t *testing.T) {
 	for _, verb := range []string{"create", "delete"} {
-		s, c := newInstallServer(t, documentsOf(injector, joined, shopNamespace))
-		s.admit, s.denied = injecting("", ""), []string{verb}
+		s, c := newInstallServer(t, apiservertest.Documents(injector, joined, shopNamespace))
+		s.Admit, s.Denied = injecting("", ""), []string{verb}
 		wantTexts(t, verb, lines(c.TryInjection(t.Context(), "", true)...), "ok injection", "ok canary: not tried", "you lack the permission to "+verb)
-		if changes := s.history(); changes != "" {
+		if changes := s.History(); changes != "" {
 			t.Errorf("without %s: %s", verb, changes)
 		}
 	}
 }
 
 func TestCanaryWaitsForTheJoin(t *testing.T) {
-	s, c := newInstallServer(t, documentsOf(injector, shopNamespace))
-	s.admit = injecting("", "")
+	s, c := newInstallServer(t, apiservertest.Documents(injector, shopNamespace))
+	s.Admit = injecting("", "")
 	wantTexts(t, "a declared join is pending", lines(c.TryInjection(t.Context(), "", true)...), "ok canary: not tried: this cluster is waiting to join")
 }
 
@@ -121,9 +123,9 @@ func TestCanaryIsAlwaysDeleted(t *testing.T) {
 		"did not finish":                       "{}",
 	} {
 		ctx, interrupt := context.WithCancel(t.Context())
-		s, c := newInstallServer(t, documentsOf(injector, joined, shopNamespace, abandoned))
+		s, c := newInstallServer(t, apiservertest.Documents(injector, joined, shopNamespace, abandoned))
 		name := ""
-		s.admit = func(u *unstructured.Unstructured, dryRun bool) string {
+		s.Admit = func(u *unstructured.Unstructured, dryRun bool) string {
 			if !dryRun {
 				name = u.GetName()
 				interrupt()
@@ -131,7 +133,7 @@ func TestCanaryIsAlwaysDeleted(t *testing.T) {
 			return injecting("", status)(u, dryRun)
 		}
 		wantTexts(t, reason, lines(c.TryInjection(ctx, "shop", true)...), reason)
-		if got := s.history(); got != "delete abandoned; write "+name+"; delete "+name {
+		if got := s.History(); got != "delete abandoned; write "+name+"; delete "+name {
 			t.Errorf("%s: %s", reason, got)
 		}
 		interrupt()
@@ -185,13 +187,13 @@ func TestDryRunsBeforeInstall(t *testing.T) {
 		{"a quota of the stand-in", standIn, "", "cp-", refusedQuotaUnset, "ok pods"},
 		{"a quota of the real namespace", namespace, "", "cp-", refusedQuotaUnset, "fail pods"},
 		{"a Pod Security default", standIn, "", "cp-", refusedPodSecurity, "fail pods"},
-		{"a Pod Security label of the stand-in", standIn + " metadata: labels: {" + enforced + ": restricted}", "", "cp-", refusedPodSecurity, "ok pods"},
+		{"a Pod Security label of the stand-in", standIn + " metadata: labels: {" + registry.LabelPodSecurity + ": restricted}", "", "cp-", refusedPodSecurity, "ok pods"},
 		{"an unknown policy", standIn, "", "cp-", "denied", "warn pods"},
 		{"NET_ADMIN is forbidden", standIn, "", "NET_ADMIN", refusedPodSecurity, "warn redirect: pods with a sidecar would be rejected in default"},
 		{"the same with the CNI plugin", standIn, cni, "NET_ADMIN", refusedPodSecurity, "ok redirect"},
 	} {
-		s, client := newInstallServer(t, documentsOf(c.cluster))
-		s.admit = func(u *unstructured.Unstructured, _ bool) string {
+		s, client := newInstallServer(t, apiservertest.Documents(c.cluster))
+		s.Admit = func(u *unstructured.Unstructured, _ bool) string {
 			if strings.Contains(fmt.Sprint(u.Object), c.trigger) {
 				return c.refusal
 			}
@@ -201,8 +203,8 @@ func TestDryRunsBeforeInstall(t *testing.T) {
 		if c.extra != "" {
 			objects = append(objects, c.extra)
 		}
-		checks, err := client.TryInstall(t.Context(), []byte(documentsOf(objects...)))
-		if wantTexts(t, c.reason, lines(checks...), c.want); err != nil || s.history() != "" {
+		checks, err := client.TryInstall(t.Context(), []byte(apiservertest.Documents(objects...)))
+		if wantTexts(t, c.reason, lines(checks...), c.want); err != nil || s.History() != "" {
 			t.Errorf("%s: got %v, or a change", c.reason, err)
 		}
 	}
@@ -227,7 +229,7 @@ func TestCheckEnvironment(t *testing.T) {
 		{[]string{gvisor}, "ok runtime"},
 		{[]string{gvisor, "v1 Pod shop/a spec: {runtimeClassName: sandbox, initContainers: [{name: isthmus-proxy}]}"}, "warn runtime: gVisor has no nftables, so sidecars cannot work in shop/a"},
 	} {
-		documents := documentsOf(c.objects...)
+		documents := apiservertest.Documents(c.objects...)
 		_, client := newInstallServer(t, documents)
 		if got := lines(client.CheckEnvironment(t.Context(), []byte(documents))...); (got == "") != (c.want == "") || !strings.Contains(got, c.want) {
 			t.Errorf("%q: got %q, want %q", c.objects, got, c.want)

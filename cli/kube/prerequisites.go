@@ -19,8 +19,8 @@ import (
 
 	"isthmus.dev/isthmus/api/adminpb"
 	"isthmus.dev/isthmus/api/rpc/adminrpc"
+	registry "isthmus.dev/isthmus/discovery/kube"
 	"isthmus.dev/isthmus/internal/hint"
-	"isthmus.dev/isthmus/mesh"
 	"isthmus.dev/isthmus/mesh/health"
 	"isthmus.dev/isthmus/rule/istiotrust"
 )
@@ -53,13 +53,13 @@ func (c *Client) Prerequisites(ctx context.Context, documents []byte) ([]*adminp
 }
 
 func (c *Client) lookVersion(ctx context.Context) (health.Check, error) {
-	text, err := c.core().Get().AbsPath("/version").SetHeader("Accept", "application/json").DoRaw(ctx)
+	text, err := c.server.Core().Get().AbsPath("/version").SetHeader("Accept", "application/json").DoRaw(ctx)
 	if err != nil {
-		return health.Check{}, explain(err, c.connection.Host, "get the server version")
+		return health.Check{}, c.server.Explain(err, "get the server version")
 	}
 	var is struct{ Major, Minor, GitVersion string }
 	if err := json.Unmarshal(text, &is); err != nil {
-		return health.Check{}, fmt.Errorf("read the version of %s: %w", c.connection.Host, err)
+		return health.Check{}, fmt.Errorf("read the version of %s: %w", c.server.Connection.Host, err)
 	}
 	minor, err := strconv.Atoi(strings.TrimRight(is.Minor, "+")) // so clouds say that it is theirs
 	out := health.Check{ID: "version", Status: health.OK, Message: "Kubernetes " + is.GitVersion}
@@ -81,7 +81,7 @@ func (c *Client) lookRights(ctx context.Context, all []*unstructured.Unstructure
 			}
 			return health.Check{ID: "rights", Status: health.Fail, Message: "cannot install " + nameOf(u) + ": " + err.Error(), Hint: hint.Of(err)}, nil
 		} else if err != nil {
-			return health.Check{}, explain(err, c.connection.Host, "list API resources")
+			return health.Check{}, c.server.Explain(err, "list API resources")
 		}
 		resource := schema.GroupResource{Group: u.GroupVersionKind().Group, Resource: served.Name}
 		for _, verb := range []string{"create", "patch"} {
@@ -140,9 +140,9 @@ func hooksOf(all []*unstructured.Unstructured) (*admissionregistrationv1.Mutatin
 
 // byIstio tells whether webhooks select by Istio's labels.
 func byIstio(config *admissionregistrationv1.MutatingWebhookConfiguration) bool {
-	asked, _ := selectorsOf(config) // the API server has taken them
+	asked, _ := registry.SelectorsOf(config) // the API server has taken them
 	for _, s := range asked {
-		all, _ := s.namespace.Requirements()
+		all, _ := s.Namespace.Requirements()
 		for _, r := range all {
 			if r.Values().Len() == 1 && r.Values().Has(istiotrust.Revision) {
 				continue
@@ -166,12 +166,12 @@ func (c *Client) lookInjectors(ctx context.Context, all []*unstructured.Unstruct
 		return out, nil
 	}
 	var there admissionregistrationv1.MutatingWebhookConfigurationList
-	if err := c.apis[admissionregistrationv1.SchemeGroupVersion].Get().Resource("mutatingwebhookconfigurations").Do(ctx).Into(&there); err != nil {
-		return health.Check{}, explain(err, c.connection.Host, "list webhooks")
+	if err := c.server.API(admissionregistrationv1.SchemeGroupVersion).Get().Resource("mutatingwebhookconfigurations").Do(ctx).Into(&there); err != nil {
+		return health.Check{}, c.server.Explain(err, "list webhooks")
 	}
 	var others []string
 	for i := range there.Items {
-		if one := &there.Items[i]; one.Name != webhookName && byIstio(one) {
+		if one := &there.Items[i]; one.Name != registry.WebhookName && byIstio(one) {
 			others = append(others, one.Name)
 		}
 	}
@@ -185,15 +185,15 @@ func (c *Client) lookInjectors(ctx context.Context, all []*unstructured.Unstruct
 // lookAddresses looks whether pods have addresses that the mesh can redirect.
 func (c *Client) lookAddresses(ctx context.Context) (health.Check, error) {
 	var s corev1.Service
-	if err := c.core().Get().Namespace("default").Resource("services").Name("kubernetes").Do(ctx).Into(&s); err != nil {
-		return health.Check{}, explain(err, c.connection.Host, "get Service default/kubernetes")
+	if err := c.server.Core().Get().Namespace("default").Resource("services").Name("kubernetes").Do(ctx).Into(&s); err != nil {
+		return health.Check{}, c.server.Explain(err, "get Service default/kubernetes")
 	}
 	if primary, _ := netip.ParseAddr(s.Spec.ClusterIP); primary.Is6() {
 		return health.Check{ID: "addresses", Status: health.OK, Message: "pods have IPv6 addresses"}, nil
 	}
 	var nodes corev1.NodeList
-	if err := c.core().Get().Resource("nodes").Do(ctx).Into(&nodes); err != nil {
-		return health.Check{}, explain(err, c.connection.Host, "list nodes")
+	if err := c.server.Core().Get().Resource("nodes").Do(ctx).Into(&nodes); err != nil {
+		return health.Check{}, c.server.Explain(err, "list nodes")
 	}
 	for _, n := range nodes.Items {
 		if slices.ContainsFunc(n.Spec.PodCIDRs, func(s string) bool { return strings.Contains(s, ":") }) {
@@ -210,12 +210,14 @@ func (c *Client) lookAddresses(ctx context.Context) (health.Check, error) {
 // lookGateway looks whether a load balancer would get an address, by those that are there.
 func (c *Client) lookGateway(ctx context.Context, all []*unstructured.Unstructured) (health.Check, error) {
 	out := health.Check{ID: "gateway", Status: health.OK, Message: "the east-west gateway does not need a load balancer"}
-	if !slices.ContainsFunc(all, func(u *unstructured.Unstructured) bool { return u.GetName() == gatewayService && needsBalancer(u) }) {
+	if !slices.ContainsFunc(all, func(u *unstructured.Unstructured) bool {
+		return u.GetName() == registry.GatewayService && needsBalancer(u)
+	}) {
 		return out, nil
 	}
 	var there corev1.ServiceList
-	if err := c.core().Get().Resource("services").Do(ctx).Into(&there); err != nil {
-		return health.Check{}, explain(err, c.connection.Host, "list services")
+	if err := c.server.Core().Get().Resource("services").Do(ctx).Into(&there); err != nil {
+		return health.Check{}, c.server.Explain(err, "list services")
 	}
 	waits := ""
 	for _, s := range there.Items {
@@ -244,28 +246,9 @@ func (c *Client) lookSecurity(ctx context.Context, all []*unstructured.Unstructu
 	if err != nil {
 		return health.Check{}, err
 	}
-	asked, err := selectorsOf(own)
+	asked, err := registry.SelectorsOf(own)
 	if err != nil {
 		return health.Check{}, err
 	}
-	return c.lookLevels(ctx, asked)
-}
-
-func (c *Client) lookLevels(ctx context.Context, asked selectors) (health.Check, error) {
-	var namespaces corev1.NamespaceList
-	if err := c.core().Get().Resource("namespaces").Do(ctx).Into(&namespaces); err != nil {
-		return health.Check{}, explain(err, c.connection.Host, "list namespaces")
-	}
-	var strict []string
-	for _, n := range namespaces.Items {
-		selected := slices.ContainsFunc(asked.in(n.Labels), func(s selector) bool { return s.object.Matches(labels.Set{}) })
-		if level := levelOf(n.Labels); level != "" && selected && n.Name != mesh.SystemNamespace {
-			strict = append(strict, n.Name+" ("+level+")")
-		}
-	}
-	if len(strict) == 0 {
-		return health.Check{ID: "pod-security", Status: health.OK, Message: "Pod Security admission allows sidecars in all injected namespaces"}, nil
-	}
-	return health.Check{ID: "pod-security", Status: health.Warn, Message: "Pod Security admission forbids NET_ADMIN, so injected pods cannot start in: " + strings.Join(strict, ", "),
-		Hint: "install with --set cni.enabled=true, or label these namespaces pod-security.kubernetes.io/enforce=privileged, or isthmus.dev/inject=disabled"}, nil
+	return c.registry.CheckPodSecurity(ctx, asked)
 }

@@ -14,6 +14,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/labels"
 
+	registry "isthmus.dev/isthmus/discovery/kube"
 	"isthmus.dev/isthmus/internal/hint"
 	"isthmus.dev/isthmus/mesh"
 	"isthmus.dev/isthmus/mesh/health"
@@ -32,7 +33,7 @@ const (
 func trialPod(namespace, image string, sidecar bool, resources corev1.ResourceRequirements) *corev1.Pod {
 	pod := &corev1.Pod{
 		ObjectMeta: metav1.ObjectMeta{GenerateName: trialName + "-", Namespace: namespace, Labels: map[string]string{
-			"app.kubernetes.io/name": trialName, labelWorkload: trialName, labelInject: "enabled",
+			"app.kubernetes.io/name": trialName, registry.LabelWorkload: trialName, labelInject: "enabled",
 		}},
 		Spec: corev1.PodSpec{
 			RestartPolicy: corev1.RestartPolicyNever, AutomountServiceAccountToken: new(false), EnableServiceLinks: new(false),
@@ -73,7 +74,7 @@ func (c *Client) createPod(ctx context.Context, pod *corev1.Pod, dryRun bool) (*
 		options.DryRun = []string{metav1.DryRunAll}
 	}
 	var created corev1.Pod
-	err := c.core().Post().Namespace(pod.Namespace).Resource("pods").VersionedParams(options, metav1.ParameterCodec).
+	err := c.server.Core().Post().Namespace(pod.Namespace).Resource("pods").VersionedParams(options, metav1.ParameterCodec).
 		WarningHandlerWithContext(noWarnings{}).Body(pod).Do(ctx).Into(&created)
 	return &created, err
 }
@@ -93,12 +94,12 @@ type trialNamespaces struct {
 }
 
 // injectedNamespaces returns the namespaces in which the selectors match every pod.
-func (c *Client) injectedNamespaces(ctx context.Context, asked selectors) trialNamespaces {
+func (c *Client) injectedNamespaces(ctx context.Context, asked registry.Selectors) trialNamespaces {
 	var all corev1.NamespaceList
-	_ = c.core().Get().Resource("namespaces").Do(ctx).Into(&all) // without the permission, the stand-in is used
+	_ = c.server.Core().Get().Resource("namespaces").Do(ctx).Into(&all) // without the permission, the stand-in is used
 	var names []string
 	for _, n := range all.Items {
-		if n.DeletionTimestamp == nil && slices.ContainsFunc(asked.in(n.Labels), func(s selector) bool { return s.object.Matches(labels.Set{}) }) {
+		if n.DeletionTimestamp == nil && slices.ContainsFunc(asked.In(n.Labels), func(s registry.Selector) bool { return s.Object.Matches(labels.Set{}) }) {
 			names = append(names, n.Name)
 		}
 	}
@@ -140,7 +141,7 @@ func (c *Client) dryRunIn(ctx context.Context, namespace, image string) dryRun {
 	for _, resources := range []corev1.ResourceRequirements{trialResources(), {}} {
 		admitted, err := c.createPod(ctx, trialPod(namespace, image, true, resources), true)
 		switch {
-		case err == nil && hasSidecar(admitted):
+		case err == nil && registry.HasSidecar(admitted):
 			return dryRun{namespace: namespace, verdict: injected, resources: resources, admitted: admitted}
 		case err == nil:
 			return dryRun{namespace: namespace, verdict: notInjected}
@@ -175,15 +176,15 @@ func (c *Client) missingPodPermission(ctx context.Context, namespace string, ver
 // TryInjection returns the checks "injection" and, if canary is set, "canary" and "clusterset-dns". It tries pods in the given namespace,
 // or if that is empty in the injected namespaces. The canary runs until ctx expires at the latest.
 func (c *Client) TryInjection(ctx context.Context, namespace string, canary bool) []health.Check {
-	asked, err := c.selectors(ctx)
+	asked, err := c.registry.Selectors(ctx)
 	if err == nil && len(asked) == 0 {
-		return []health.Check{{ID: "injection", Status: health.Fail, Message: "MutatingWebhookConfiguration " + webhookName + " does not exist, so new pods get no sidecar",
+		return []health.Check{{ID: "injection", Status: health.Fail, Message: "MutatingWebhookConfiguration " + registry.WebhookName + " does not exist, so new pods get no sidecar",
 			Hint: "recreate it with isthmus upgrade or helm upgrade"}}
 	}
 	where := trialNamespaces{names: []string{namespace}}
 	if namespace == "" {
 		where = c.injectedNamespaces(ctx, asked)
-	} else if err := c.core().Get().Resource("namespaces").Name(namespace).Do(ctx).Error(); apierrors.IsNotFound(err) {
+	} else if err := c.server.Core().Get().Resource("namespaces").Name(namespace).Do(ctx).Error(); apierrors.IsNotFound(err) {
 		return []health.Check{{ID: "injection", Status: health.Fail, Message: "namespace " + namespace + " does not exist", Hint: "pass an injected namespace to -n, or omit -n"}}
 	}
 	image, port := c.webhookServer(ctx)
@@ -194,7 +195,7 @@ func (c *Client) TryInjection(ctx context.Context, namespace string, canary bool
 	}
 	group.Wait()
 	checks := []health.Check{judgeDryRuns(runs, where, port)}
-	if canary && c.Alone(ctx) { // a sidecar would wait for its certificate
+	if canary && c.registry.Alone(ctx) { // a sidecar would wait for its certificate
 		checks = append(checks, health.Check{ID: "canary", Status: health.OK, Message: "not tried: this cluster is waiting to join a federation"})
 	} else if canary {
 		checks = append(checks, c.tryCanaries(ctx, runs)...)

@@ -11,7 +11,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
 
-	"isthmus.dev/isthmus/discovery/kube/corefile"
+	"isthmus.dev/isthmus/cli/kube/corefile"
 	"isthmus.dev/isthmus/internal/hint"
 	"isthmus.dev/isthmus/mesh"
 	"isthmus.dev/isthmus/mesh/health"
@@ -30,11 +30,11 @@ func (c *Client) ownImports(ctx context.Context) ([]*unstructured.Unstructured, 
 	if _, err := c.locate(ctx, kind); errors.Is(err, errKindNotServed) {
 		return nil, nil
 	}
-	list, err := c.dynamic.Resource(kind.GroupVersionKind().GroupVersion().WithResource("serviceimports")).List(ctx, metav1.ListOptions{LabelSelector: mesh.LabelImport})
+	list, err := c.server.Dynamic.Resource(kind.GroupVersionKind().GroupVersion().WithResource("serviceimports")).List(ctx, metav1.ListOptions{LabelSelector: mesh.LabelImport})
 	if apierrors.IsNotFound(err) {
 		return nil, nil
 	} else if err != nil {
-		return nil, explain(err, c.connection.Host, "list ServiceImports")
+		return nil, c.server.Explain(err, "list ServiceImports")
 	}
 	all := make([]*unstructured.Unstructured, len(list.Items))
 	for i := range list.Items {

@@ -60,7 +60,7 @@ func rejected(err error) bool {
 }
 
 func (c *Client) explainApply(err error, doing string) error {
-	explained := explain(err, c.connection.Host, doing)
+	explained := c.server.Explain(err, doing)
 	switch {
 	case apierrors.IsInvalid(err) && strings.Contains(err.Error(), "immutable"):
 		return hint.Wrap(explained, "Kubernetes cannot change this field in place; restore the earlier Helm value, or delete the object and run the command again")
@@ -160,9 +160,9 @@ func latest(definition *unstructured.Unstructured) string {
 
 func (c *Client) awaitServed(ctx context.Context, u *unstructured.Unstructured) error {
 	for {
-		now, err := c.dynamic.Resource(u.GroupVersionKind().GroupVersion().WithResource("customresourcedefinitions")).Get(ctx, u.GetName(), metav1.GetOptions{})
+		now, err := c.server.Dynamic.Resource(u.GroupVersionKind().GroupVersion().WithResource("customresourcedefinitions")).Get(ctx, u.GetName(), metav1.GetOptions{})
 		if err != nil {
-			return explain(err, c.connection.Host, "get "+u.GetName())
+			return c.server.Explain(err, "get "+u.GetName())
 		}
 		conditions, _, _ := unstructured.NestedSlice(now.Object, "status", "conditions")
 		for _, condition := range conditions {

@@ -9,7 +9,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
 
-	"isthmus.dev/isthmus/discovery/kube/corefile"
+	"isthmus.dev/isthmus/cli/kube/corefile"
 	"isthmus.dev/isthmus/internal/hint"
 )
 
@@ -133,7 +133,7 @@ func (c *Client) replaceData(ctx context.Context, configMap *unstructured.Unstru
 		_, err = api.Update(ctx, configMap, metav1.UpdateOptions{FieldManager: installer})
 	}
 	if err != nil {
-		return hint.Wrap(explain(err, c.connection.Host, "update "+nameOf(configMap)), "check that you may update this ConfigMap, and run the command again")
+		return hint.Wrap(c.server.Explain(err, "update "+nameOf(configMap)), "check that you may update this ConfigMap, and run the command again")
 	}
 	return nil
 }

@@ -10,9 +10,9 @@ import (
 // ConfigMap returns the data of a ConfigMap, or nil if it does not exist.
 func (c *Client) ConfigMap(ctx context.Context, namespace, name string) (map[string]string, error) {
 	var found corev1.ConfigMap
-	err := c.core().Get().Namespace(namespace).Resource("configmaps").Name(name).Do(ctx).Into(&found)
+	err := c.server.Core().Get().Namespace(namespace).Resource("configmaps").Name(name).Do(ctx).Into(&found)
 	if err != nil && !apierrors.IsNotFound(err) {
-		return nil, explain(err, c.connection.Host, "read ConfigMap "+namespace+"/"+name)
+		return nil, c.server.Explain(err, "read ConfigMap "+namespace+"/"+name)
 	}
 	return found.Data, nil
 }

@@ -13,7 +13,9 @@ import (
 	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
 	"k8s.io/apimachinery/pkg/runtime/schema"
 
+	"isthmus.dev/isthmus/config"
 	"isthmus.dev/isthmus/deploy/installation"
+	registry "isthmus.dev/isthmus/discovery/kube"
 	"isthmus.dev/isthmus/internal/backoff"
 	"isthmus.dev/isthmus/internal/hint"
 	"isthmus.dev/isthmus/mesh"
@@ -58,7 +60,7 @@ func (c *Client) removeAll(ctx context.Context, all []*unstructured.Unstructured
 			if apierrors.IsNotFound(err) || errors.Is(err, errKindNotServed) {
 				continue
 			} else if err != nil {
-				return explain(err, c.connection.Host, "delete "+nameOf(u))
+				return c.server.Explain(err, "delete "+nameOf(u))
 			}
 			each(nameOf(u))
 			gone = append(gone, u)
@@ -98,7 +100,7 @@ func (c *Client) Sidecars(ctx context.Context) ([]installation.Pod, error) {
 			pod.OwnerKind, pod.Owner = owner.Kind, owner.Name
 		}
 		for _, container := range slices.Concat(p.Spec.InitContainers, p.Spec.Containers) {
-			if container.Name == mesh.SidecarContainer || container.Name == "istio-proxy" && !hasSidecar(p) {
+			if container.Name == mesh.SidecarContainer || container.Name == "istio-proxy" && !registry.HasSidecar(p) {
 				pod.ProxyImage = container.Image
 			}
 		}
@@ -111,11 +113,11 @@ func (c *Client) eachInjectedPod(ctx context.Context, visit func(*corev1.Pod)) e
 	options := &metav1.ListOptions{Limit: 500, FieldSelector: "status.phase!=Succeeded,status.phase!=Failed,metadata.namespace!=" + mesh.SystemNamespace}
 	for {
 		var pods corev1.PodList
-		if err := c.core().Get().Resource("pods").VersionedParams(options, metav1.ParameterCodec).Do(ctx).Into(&pods); err != nil {
-			return explain(err, c.connection.Host, "list pods")
+		if err := c.server.Core().Get().Resource("pods").VersionedParams(options, metav1.ParameterCodec).Do(ctx).Into(&pods); err != nil {
+			return c.server.Explain(err, "list pods")
 		}
 		for i := range pods.Items {
-			if p := &pods.Items[i]; p.DeletionTimestamp == nil && (hasSidecar(p) || mountsProxyToken(p)) {
+			if p := &pods.Items[i]; p.DeletionTimestamp == nil && (registry.HasSidecar(p) || mountsProxyToken(p)) {
 				visit(p)
 			}
 		}
@@ -144,9 +146,9 @@ func (c *Client) Purge(ctx context.Context, each func(object string)) error {
 	if err := c.removeAll(ctx, imports, each); err != nil { // they own the derived Services, and would keep their CRD in use
 		return err
 	}
-	held, err := c.dynamic.Resource(corev1.SchemeGroupVersion.WithResource("services")).List(ctx, metav1.ListOptions{LabelSelector: mesh.LabelImport})
+	held, err := c.server.Dynamic.Resource(corev1.SchemeGroupVersion.WithResource("services")).List(ctx, metav1.ListOptions{LabelSelector: mesh.LabelImport})
 	if err != nil {
-		return explain(err, c.connection.Host, "list the Services of withdrawn imports")
+		return c.server.Explain(err, "list the Services of withdrawn imports")
 	}
 	for i := range held.Items {
 		if err := c.removeAll(ctx, []*unstructured.Unstructured{&held.Items[i]}, each); err != nil {
@@ -159,15 +161,15 @@ func (c *Client) Purge(ctx context.Context, each func(object string)) error {
 	if err := c.undefine(ctx, each); err != nil {
 		return err
 	}
-	maps := c.dynamic.Resource(corev1.SchemeGroupVersion.WithResource("configmaps"))
-	all, err := maps.List(ctx, metav1.ListOptions{LabelSelector: "app.kubernetes.io/managed-by=" + manager})
+	maps := c.server.Dynamic.Resource(corev1.SchemeGroupVersion.WithResource("configmaps"))
+	all, err := maps.List(ctx, metav1.ListOptions{LabelSelector: "app.kubernetes.io/managed-by=" + registry.FieldManager})
 	if err != nil {
-		return explain(err, c.connection.Host, "list ConfigMaps")
+		return c.server.Explain(err, "list ConfigMaps")
 	}
 	for i := range all.Items {
 		u := &all.Items[i]
 		if err := maps.Namespace(u.GetNamespace()).Delete(ctx, u.GetName(), metav1.DeleteOptions{}); err != nil && !apierrors.IsNotFound(err) {
-			return explain(err, c.connection.Host, "delete "+nameOf(u))
+			return c.server.Explain(err, "delete "+nameOf(u))
 		}
 		each(nameOf(u))
 	}
@@ -176,14 +178,14 @@ func (c *Client) Purge(ctx context.Context, each func(object string)) error {
 
 // removeGatewayClass deletes the GatewayClasses that the provisioner created, which would keep their CRD in use.
 func (c *Client) removeGatewayClass(ctx context.Context, each func(object string)) error {
-	classes := c.dynamic.Resource(schema.GroupVersionResource{Group: "gateway.networking.k8s.io", Version: "v1", Resource: "gatewayclasses"})
+	classes := c.server.Dynamic.Resource(schema.GroupVersionResource{Group: "gateway.networking.k8s.io", Version: "v1", Resource: "gatewayclasses"})
 	var ours []*unstructured.Unstructured
 	for _, name := range []string{mesh.DefaultGatewayClass, "istio"} {
 		class, err := classes.Get(ctx, name, metav1.GetOptions{})
 		if apierrors.IsNotFound(err) {
 			continue
 		} else if err != nil {
-			return explain(err, c.connection.Host, "read GatewayClass "+name)
+			return c.server.Explain(err, "read GatewayClass "+name)
 		}
 		if controller, _, _ := unstructured.NestedString(class.Object, "spec", "controllerName"); controller == mesh.GatewayController {
 			ours = append(ours, class)
@@ -195,10 +197,11 @@ func (c *Client) removeGatewayClass(ctx context.Context, each func(object string
 // undefine deletes the definitions that install has made, but for those of which there are objects: they would go with them.
 // The CRDs of the Gateway API only work as a set, so an object of one keeps them all.
 func (c *Client) undefine(ctx context.Context, each func(object string)) error {
-	definitions := c.dynamic.Resource(schema.GroupVersionResource{Group: "apiextensions.k8s.io", Version: "v1", Resource: "customresourcedefinitions"})
+	gateway, _ := config.KindNamed(config.KindAPIGateway)
+	definitions := c.server.Dynamic.Resource(schema.GroupVersionResource{Group: "apiextensions.k8s.io", Version: "v1", Resource: "customresourcedefinitions"})
 	all, err := definitions.List(ctx, metav1.ListOptions{LabelSelector: definedBy + "=" + installer})
 	if err != nil {
-		return explain(err, c.connection.Host, "list CRDs")
+		return c.server.Explain(err, "list CRDs")
 	}
 	var gone, gatewayAPI []*unstructured.Unstructured
 	groupInUse := map[string]bool{}
@@ -208,26 +211,26 @@ func (c *Client) undefine(ctx context.Context, each func(object string)) error {
 		plural, _, _ := unstructured.NestedString(u.Object, "spec", "names", "plural")
 		stored, _, _ := unstructured.NestedStringSlice(u.Object, "status", "storedVersions")
 		if len(stored) > 0 {
-			used, err := c.dynamic.Resource(schema.GroupVersionResource{Group: group, Version: stored[len(stored)-1], Resource: plural}).List(ctx, metav1.ListOptions{Limit: 1})
+			used, err := c.server.Dynamic.Resource(schema.GroupVersionResource{Group: group, Version: stored[len(stored)-1], Resource: plural}).List(ctx, metav1.ListOptions{Limit: 1})
 			if err != nil && !apierrors.IsNotFound(err) {
-				return explain(err, c.connection.Host, "list the objects of "+u.GetName())
+				return c.server.Explain(err, "list the objects of "+u.GetName())
 			} else if err == nil && len(used.Items) > 0 {
 				groupInUse[group] = true
 				continue
 			}
 		}
-		if group == gatewayClassResource.Group {
+		if group == gateway.Group {
 			gatewayAPI = append(gatewayAPI, u)
 		} else {
 			gone = append(gone, u)
 		}
 	}
-	if !groupInUse[gatewayClassResource.Group] {
+	if !groupInUse[gateway.Group] {
 		gone = append(gone, gatewayAPI...)
 	}
 	for _, u := range gone {
 		if err := definitions.Delete(ctx, u.GetName(), metav1.DeleteOptions{}); err != nil && !apierrors.IsNotFound(err) {
-			return explain(err, c.connection.Host, "delete "+nameOf(u))
+			return c.server.Explain(err, "delete "+nameOf(u))
 		}
 		each(nameOf(u))
 	}

@@ -15,6 +15,7 @@ import (
 	"k8s.io/apimachinery/pkg/runtime/schema"
 
 	"isthmus.dev/isthmus/deploy/installation"
+	registry "isthmus.dev/isthmus/discovery/kube"
 	"isthmus.dev/isthmus/mesh"
 )
 
@@ -65,12 +66,12 @@ func (c *Client) pendingOf(ctx context.Context, all []*unstructured.Unstructured
 // needsBalancer reports whether an object is a Service whose address only a load balancer can supply.
 func needsBalancer(u *unstructured.Unstructured) bool {
 	kind, _, _ := unstructured.NestedString(u.Object, "spec", "type")
-	return u.GetKind() == "Service" && kind == string(corev1.ServiceTypeLoadBalancer) && u.GetAnnotations()[gatewayAddresses] == ""
+	return u.GetKind() == "Service" && kind == string(corev1.ServiceTypeLoadBalancer) && u.GetAnnotations()[registry.GatewayAddresses] == ""
 }
 
 func (c *Client) pendingBalancer(ctx context.Context, u *unstructured.Unstructured) (installation.Pending, error) {
 	p := installation.Pending{Part: installation.Balancer}
-	if u.GetName() == gatewayService {
+	if u.GetName() == registry.GatewayService {
 		p.Part = installation.GatewayBalancer
 	}
 	service, err := c.live(ctx, u)
@@ -197,11 +198,11 @@ func (c *Client) stuckPod(ctx context.Context, workload *unstructured.Unstructur
 	selector, _, _ := unstructured.NestedStringMap(workload.Object, "spec", "selector", "matchLabels")
 	var pods corev1.PodList
 	options := &metav1.ListOptions{LabelSelector: labels.SelectorFromSet(selector).String()}
-	if err := c.core().Get().Namespace(workload.GetNamespace()).Resource("pods").VersionedParams(options, metav1.ParameterCodec).Do(ctx).Into(&pods); err != nil {
-		return "", "", explain(err, c.connection.Host, "list the pods of "+nameOf(workload))
+	if err := c.server.Core().Get().Namespace(workload.GetNamespace()).Resource("pods").VersionedParams(options, metav1.ParameterCodec).Do(ctx).Into(&pods); err != nil {
+		return "", "", c.server.Explain(err, "list the pods of "+nameOf(workload))
 	}
 	unready := slices.DeleteFunc(pods.Items, func(p corev1.Pod) bool {
-		return p.DeletionTimestamp != nil || p.Status.Phase == corev1.PodFailed || ready(&p)
+		return p.DeletionTimestamp != nil || p.Status.Phase == corev1.PodFailed || registry.PodReady(&p)
 	})
 	slices.SortStableFunc(unready, func(a, b corev1.Pod) int { return b.CreationTimestamp.Compare(a.CreationTimestamp.Time) })
 	for i := range unready {
@@ -278,7 +279,7 @@ func exitReason(ended *corev1.ContainerStateTerminated) (problem, fix string) {
 func (c *Client) lastWarning(ctx context.Context, object metav1.Object) string {
 	var events corev1.EventList
 	options := &metav1.ListOptions{FieldSelector: "type=Warning,involvedObject.uid=" + string(object.GetUID())}
-	err := c.core().Get().Namespace(object.GetNamespace()).Resource("events").VersionedParams(options, metav1.ParameterCodec).Do(ctx).Into(&events)
+	err := c.server.Core().Get().Namespace(object.GetNamespace()).Resource("events").VersionedParams(options, metav1.ParameterCodec).Do(ctx).Into(&events)
 	if err != nil || len(events.Items) == 0 {
 		return ""
 	}
@@ -290,7 +291,7 @@ func (c *Client) lastWarning(ctx context.Context, object metav1.Object) string {
 func (c *Client) Workloads(ctx context.Context) []byte {
 	var documents []byte
 	add := func(resource schema.GroupVersionResource, namespace string) {
-		all, err := c.dynamic.Resource(resource).Namespace(namespace).List(ctx, metav1.ListOptions{LabelSelector: "app.kubernetes.io/name=isthmus"})
+		all, err := c.server.Dynamic.Resource(resource).Namespace(namespace).List(ctx, metav1.ListOptions{LabelSelector: "app.kubernetes.io/name=isthmus"})
 		if err != nil {
 			return
 		}

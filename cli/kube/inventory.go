@@ -153,8 +153,8 @@ func (c *Client) helmManifest(ctx context.Context) ([]byte, error) {
 	var revisions corev1.SecretList
 	options := &metav1.ListOptions{LabelSelector: "owner=helm,status!=superseded,name=" + release}
 	storage := cmp.Or(deployment.GetLabels()[installation.FluxNamespace], mesh.SystemNamespace)
-	if err := c.core().Get().Namespace(storage).Resource("secrets").VersionedParams(options, metav1.ParameterCodec).Do(ctx).Into(&revisions); err != nil {
-		return nil, explain(err, c.connection.Host, "read Helm release "+release)
+	if err := c.server.Core().Get().Namespace(storage).Resource("secrets").VersionedParams(options, metav1.ParameterCodec).Do(ctx).Into(&revisions); err != nil {
+		return nil, c.server.Explain(err, "read Helm release "+release)
 	}
 	var documents []byte
 	for _, secret := range revisions.Items {

@@ -13,6 +13,9 @@ import (
 	"k8s.io/streaming/pkg/httpstream"
 	"k8s.io/streaming/pkg/httpstream/spdy"
 
+	registry "isthmus.dev/isthmus/discovery/kube"
+	"isthmus.dev/isthmus/discovery/kube/apiserver"
+	"isthmus.dev/isthmus/discovery/kube/apiserver/apiservertest"
 	"isthmus.dev/isthmus/internal/hint"
 )
 
@@ -51,7 +54,7 @@ func TestPendingExplainsWhy(t *testing.T) {
 		{[]string{balancer + ", status: {loadBalancer: {ingress: [{hostname: a.example.com}]}}"}, ""},
 		{[]string{"v1 Service isthmus-system/isthmus-gateway metadata: annotations: {isthmus.dev/addresses: a}; spec: {type: LoadBalancer}"}, ""},
 	} {
-		documents := documentsOf(c.objects...)
+		documents := apiservertest.Documents(c.objects...)
 		_, client := newInstallServer(t, documents)
 		pending, err := client.Pending(t.Context(), []byte(documents))
 		got := ""
@@ -65,7 +68,7 @@ func TestPendingExplainsWhy(t *testing.T) {
 }
 
 func TestCommandsExplainRejectedControlPlane(t *testing.T) {
-	_, c := newInstallServer(t, documentsOf(`apps/v1 Deployment isthmus-system/isthmus-controlplane status: {conditions: [{type: ReplicaFailure, status: "True", message: exceeded quota}]}`))
+	_, c := newInstallServer(t, apiservertest.Documents(`apps/v1 Deployment isthmus-system/isthmus-controlplane status: {conditions: [{type: ReplicaFailure, status: "True", message: exceeded quota}]}`))
 	if _, why, err := c.leader(t.Context()); err != nil || !strings.Contains(fmt.Sprint(why), "exceeded quota") || !strings.Contains(hint.Of(why), "ResourceQuota") {
 		t.Errorf("got %v, %v", why, err)
 	}
@@ -78,7 +81,7 @@ func TestCommandsTellScaledDownFromNotInstalled(t *testing.T) {
 		deployment + "spec: {replicas: 2}":      "no pods yet",
 		"apps/v1 Deployment isthmus-system/gw ": "not installed",
 	} {
-		_, c := newInstallServer(t, documentsOf(object))
+		_, c := newInstallServer(t, apiservertest.Documents(object))
 		if _, why, err := c.leader(t.Context()); err != nil || !strings.Contains(fmt.Sprint(why), want) {
 			t.Errorf("%s: got %v, %v; want %q", object, why, err, want)
 		}
@@ -99,11 +102,11 @@ func TestPortForwardFallsBackToSPDY(t *testing.T) {
 		}
 	}))
 	defer server.Close()
-	c, err := newClient(&rest.Config{Host: server.URL})
+	api, err := apiserver.New(&rest.Config{Host: server.URL})
 	if err != nil {
 		t.Fatal(err)
 	}
-	conn, err := c.DialPod(t.Context(), "isthmus-system", "leader", AdminPort)
+	conn, err := newClient(api).DialPod(t.Context(), "isthmus-system", "leader", registry.AdminPort)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -119,7 +122,7 @@ clusters: [{name: east, cluster: {server: "https://127.0.0.1:1"}}]
 users: [{name: me, user: {auth-provider: {name: oidc, config: {idp-issuer-url: "https://127.0.0.1:1", client-id: kubectl}}}}]
 `), 0o600)
 	if err == nil {
-		_, err = Open(Config{Kubeconfig: file})
+		_, err = Open(apiserver.Config{Kubeconfig: file})
 	}
 	if err != nil {
 		t.Error(err)

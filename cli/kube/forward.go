@@ -14,45 +14,33 @@ import (
 	"time"
 
 	corev1 "k8s.io/api/core/v1"
-	discoveryv1 "k8s.io/api/discovery/v1"
-	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
 	"k8s.io/client-go/tools/portforward"
 	"k8s.io/client-go/transport/spdy"
 	"k8s.io/streaming/pkg/httpstream"
 
+	registry "isthmus.dev/isthmus/discovery/kube"
 	"isthmus.dev/isthmus/internal/hint"
 	"isthmus.dev/isthmus/mesh"
 )
 
-// AdminPort is where a control plane in Kubernetes has its admin API: on its pod's loopback, so that who may forward a port there is an
-// operator.
-const AdminPort = 15004
-
-// MetricsPort is where it answers as Prometheus and Jaeger do, on loopback as well.
-const MetricsPort = 15005
-
 // controlPlaneLabels select the pods of the control plane, as the chart labels them.
 const controlPlaneLabels = "app.kubernetes.io/name=isthmus,app.kubernetes.io/component=controlplane"
-
-// successionWithin is how long a leader may take to be replaced. A follower's pause is up to 2.2 times leaseRetry, and passes twice:
-// until it sees the last renewal, and until it sees that the lease has expired.
-const successionWithin = leaseLife + 5*leaseRetry
 
 // DialAdmin connects to the admin API of the control plane that speaks for the cluster, through the API server. No port is opened on this
 // machine: others who use it would reach the control plane by it.
 func (c *Client) DialAdmin(ctx context.Context) (net.Conn, error) {
-	return c.dialLeader(ctx, AdminPort)
+	return c.dialLeader(ctx, registry.AdminPort)
 }
 
 // DialMetrics connects to its MetricsPort in the same way.
 func (c *Client) DialMetrics(ctx context.Context) (net.Conn, error) {
-	return c.dialLeader(ctx, MetricsPort)
+	return c.dialLeader(ctx, registry.MetricsPort)
 }
 
 func (c *Client) dialLeader(ctx context.Context, port int) (net.Conn, error) {
-	late := time.Now().Add(successionWithin)
+	late := time.Now().Add(registry.SuccessionWithin)
 	for {
 		name, why, err := c.leader(ctx)
 		if err != nil {
@@ -86,9 +74,9 @@ const (
 // controlPlanes are the pods of the control plane.
 func (c *Client) controlPlanes(ctx context.Context) ([]corev1.Pod, error) {
 	var pods corev1.PodList
-	err := c.core().Get().Namespace(mesh.SystemNamespace).Resource("pods").VersionedParams(&metav1.ListOptions{LabelSelector: controlPlaneLabels}, metav1.ParameterCodec).Do(ctx).Into(&pods)
+	err := c.server.Core().Get().Namespace(mesh.SystemNamespace).Resource("pods").VersionedParams(&metav1.ListOptions{LabelSelector: controlPlaneLabels}, metav1.ParameterCodec).Do(ctx).Into(&pods)
 	if err != nil {
-		return nil, explain(err, c.connection.Host, "find the control plane")
+		return nil, c.server.Explain(err, "find the control plane")
 	}
 	return pods.Items, nil
 }
@@ -100,7 +88,7 @@ func (c *Client) leader(ctx context.Context) (name string, why, err error) {
 		return "", nil, err
 	}
 	none := func(format string, args ...any) error {
-		return hint.Code(fmt.Errorf("no control plane is ready in namespace %s at %s: "+format, append([]any{mesh.SystemNamespace, c.connection.Host}, args...)...), "unreachable")
+		return hint.Code(fmt.Errorf("no control plane is ready in namespace %s at %s: "+format, append([]any{mesh.SystemNamespace, c.server.Connection.Host}, args...)...), "unreachable")
 	}
 	if len(pods) == 0 {
 		deployment, err := c.live(ctx, controlPlaneDeployment().object())
@@ -122,24 +110,23 @@ func (c *Client) leader(ctx context.Context) (name string, why, err error) {
 		fix := "for details, run kubectl -n " + mesh.SystemNamespace + " describe deployments"
 		return "", hint.Wrap(none("its Deployment has no pods yet"), fix), nil
 	}
-	var slice discoveryv1.EndpointSlice
-	err = c.endpointSlice("GET", leaderSlice(leaseName)).Do(ctx).Into(&slice)
-	if err != nil && !apierrors.IsNotFound(err) {
-		return "", nil, explain(err, c.connection.Host, "find the control plane")
+	leaders, err := c.registry.RecordedLeader(ctx)
+	if err != nil {
+		return "", nil, err
 	}
 	said, help := "no leader has been elected yet", fmt.Sprintf("for details, run kubectl -n %s describe pods", mesh.SystemNamespace)
 	var ended error
 	for i := range pods {
 		p := &pods[i]
-		for _, e := range slice.Endpoints {
-			if ready(p) && e.TargetRef != nil && e.TargetRef.Name == p.Name {
+		for _, e := range leaders {
+			if registry.PodReady(p) && e.TargetRef != nil && e.TargetRef.Name == p.Name {
 				return p.Name, nil, nil
 			}
 		}
 		if problem, way := lastWords(p); problem != "" {
 			ended = hint.Wrap(none("pod %s exited: %s", p.Name, problem), cmp.Or(way, help))
 		}
-		if !ready(p) {
+		if !registry.PodReady(p) {
 			said = "pod " + p.Name + " is not ready" + waiting(p)
 		}
 	}
@@ -181,11 +168,11 @@ func waiting(p *corev1.Pod) string {
 // forwardingDialer tries WebSocket and falls back to SPDY, as kubectl does. Some proxies pass only SPDY, and a role may allow only
 // its POST (create pods/portforward) and not WebSocket's GET.
 func (c *Client) forwardingDialer(at *url.URL) (httpstream.Dialer, error) {
-	websocket, err := portforward.NewSPDYOverWebsocketDialerForStreaming(at, c.connection)
+	websocket, err := portforward.NewSPDYOverWebsocketDialerForStreaming(at, c.server.Connection)
 	if err != nil {
 		return nil, err
 	}
-	transport, upgrader, err := spdy.RoundTripperFor(c.connection)
+	transport, upgrader, err := spdy.RoundTripperFor(c.server.Connection)
 	if err != nil {
 		return nil, err
 	}
@@ -198,10 +185,10 @@ func (c *Client) forwardingDialer(at *url.URL) (httpstream.Dialer, error) {
 // DialPod connects to a port of a pod through the API server, as kubectl port-forward does.
 func (c *Client) DialPod(ctx context.Context, namespace, name string, port int) (net.Conn, error) {
 	doing := "forward a port to pod " + name
-	at := c.core().Post().Namespace(namespace).Resource("pods").Name(name).SubResource("portforward").URL()
+	at := c.server.Core().Post().Namespace(namespace).Resource("pods").Name(name).SubResource("portforward").URL()
 	dialer, err := c.forwardingDialer(at)
 	if err != nil {
-		return nil, explain(err, c.connection.Host, doing)
+		return nil, c.server.Explain(err, doing)
 	}
 	type dialled struct {
 		to  httpstream.Connection
@@ -220,10 +207,10 @@ func (c *Client) DialPod(ctx context.Context, namespace, name string, port int) 
 				d.to.Close()
 			}
 		}()
-		return nil, explain(ctx.Err(), c.connection.Host, doing)
+		return nil, c.server.Explain(ctx.Err(), doing)
 	case d := <-done:
 		if d.err != nil {
-			return nil, explain(d.err, c.connection.Host, doing)
+			return nil, c.server.Explain(d.err, doing)
 		}
 		to = d.to
 	}
@@ -241,7 +228,7 @@ func (c *Client) DialPod(ctx context.Context, namespace, name string, port int) 
 		data, err = to.CreateStream(headers)
 	}
 	if err != nil {
-		return nil, explain(errors.Join(err, to.Close()), c.connection.Host, doing)
+		return nil, c.server.Explain(errors.Join(err, to.Close()), doing)
 	}
 	return &forwarded{Stream: data, to: to, failures: failures, name: name}, nil
 }

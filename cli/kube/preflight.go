@@ -11,6 +11,7 @@ import (
 	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
 	"k8s.io/apimachinery/pkg/runtime"
 
+	registry "isthmus.dev/isthmus/discovery/kube"
 	"isthmus.dev/isthmus/internal/hint"
 	"isthmus.dev/isthmus/mesh"
 	"isthmus.dev/isthmus/mesh/health"
@@ -54,7 +55,7 @@ func (c *Client) tryCRDs(ctx context.Context, all []*unstructured.Unstructured) 
 		switch {
 		case err == nil:
 		case !rejected(err):
-			return health.Check{}, explain(err, c.connection.Host, "try "+nameOf(u))
+			return health.Check{}, c.server.Explain(err, "try "+nameOf(u))
 		case !optional(u):
 			return health.Check{ID: "crds", Status: health.Fail, Message: err.Error(),
 				Hint: "ask a cluster administrator to run 'isthmus install --crds-only', then install with --skip-crds"}, nil
@@ -88,7 +89,7 @@ func (c *Client) tryChartPods(ctx context.Context, all []*unstructured.Unstructu
 		if err == nil {
 			continue
 		} else if !rejected(err) {
-			return health.Check{}, explain(err, c.connection.Host, "try a pod of "+nameOf(u))
+			return health.Check{}, c.server.Explain(err, "try a pod of "+nameOf(u))
 		}
 		if status := judgeChartPod(err.Error(), standIn, hasPriorityQuota(all, u.GetNamespace())); status != health.OK && check.Status != health.Fail {
 			check.Status, check.Hint = status, refusalHint(err.Error(), u.GetNamespace())
@@ -143,7 +144,7 @@ func judgeChartPod(refusal string, standIn *unstructured.Unstructured, ownQuota 
 		return health.Warn
 	case standIn == nil, has(refusedPriority):
 		return health.Fail
-	case has(refusedQuotaFull, refusedQuotaUnset, refusedLimitRange), has(refusedPodSecurity) && standIn.GetLabels()[enforced] != "":
+	case has(refusedQuotaFull, refusedQuotaUnset, refusedLimitRange), has(refusedPodSecurity) && standIn.GetLabels()[registry.LabelPodSecurity] != "":
 		return health.OK // rules of the stand-in itself
 	case has(refusedPodSecurity):
 		return health.Fail
@@ -162,7 +163,7 @@ func (c *Client) tryRedirect(ctx context.Context, all []*unstructured.Unstructur
 	if err != nil {
 		return health.Check{}, err
 	}
-	asked, err := selectorsOf(own)
+	asked, err := registry.SelectorsOf(own)
 	if err != nil {
 		return health.Check{}, err
 	}

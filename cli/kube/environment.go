@@ -33,7 +33,7 @@ func (c *Client) ciliumConfig(ctx context.Context) map[string]string {
 		return settings
 	}
 	var found corev1.ConfigMapList
-	_ = c.core().Get().Resource("configmaps").VersionedParams(&metav1.ListOptions{FieldSelector: "metadata.name=" + name}, metav1.ParameterCodec).Do(ctx).Into(&found)
+	_ = c.server.Core().Get().Resource("configmaps").VersionedParams(&metav1.ListOptions{FieldSelector: "metadata.name=" + name}, metav1.ParameterCodec).Do(ctx).Into(&found)
 	for _, m := range found.Items {
 		if agent, _ := c.live(ctx, reference{"apps/v1", "DaemonSet", m.Namespace, "cilium"}.object()); agent != nil {
 			return m.Data
@@ -61,7 +61,7 @@ func judgeCilium(settings map[string]string, cni bool) health.Check {
 
 // checkSandboxes reports pods that combine a sidecar with gVisor, whose network stack has no nftables.
 func (c *Client) checkSandboxes(ctx context.Context) []health.Check {
-	classes, err := c.dynamic.Resource(schema.GroupVersionResource{Group: "node.k8s.io", Version: "v1", Resource: "runtimeclasses"}).List(ctx, metav1.ListOptions{})
+	classes, err := c.server.Dynamic.Resource(schema.GroupVersionResource{Group: "node.k8s.io", Version: "v1", Resource: "runtimeclasses"}).List(ctx, metav1.ListOptions{})
 	if err != nil {
 		return nil
 	}

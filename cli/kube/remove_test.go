@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"strings"
 	"testing"
+
+	"isthmus.dev/isthmus/discovery/kube/apiserver/apiservertest"
 )
 
 func TestPurgeKeepsGatewayAPICRDsTogether(t *testing.T) {
@@ -15,11 +17,11 @@ func TestPurgeKeepsGatewayAPICRDsTogether(t *testing.T) {
 		"sidecars gatewayclasses gateways": nil,
 		"sidecars":                         {"gateway.networking.k8s.io/v1 Gateway shop/web"},
 	} {
-		objects = append(objects, crd("gatewayclasses", gatewayClassResource.Group), crd("gateways", gatewayClassResource.Group), crd("sidecars", "networking.istio.io"))
-		s, client := newInstallServer(t, documentsOf(objects...))
+		objects = append(objects, crd("gatewayclasses", "gateway.networking.k8s.io"), crd("gateways", "gateway.networking.k8s.io"), crd("sidecars", "networking.istio.io"))
+		s, client := newInstallServer(t, apiservertest.Documents(objects...))
 		err := client.Purge(t.Context(), func(string) {})
 		var deleted []string
-		for step := range strings.SplitSeq(s.history(), "; ") {
+		for step := range strings.SplitSeq(s.History(), "; ") {
 			if name, ok := strings.CutPrefix(step, "delete "); ok {
 				deleted = append(deleted, name)
 			}

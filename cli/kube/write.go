@@ -13,12 +13,10 @@ import (
 
 	"isthmus.dev/isthmus/api/adminpb"
 	"isthmus.dev/isthmus/config"
+	registry "isthmus.dev/isthmus/discovery/kube"
 	"isthmus.dev/isthmus/internal/hint"
 	"isthmus.dev/isthmus/mesh"
 )
-
-// writer is who has written a field that a command has changed.
-const writer = "isthmus"
 
 // Write makes changes of objects, with the rights of the client's account. All are tried before the first is made: an API server has no
 // transactions.
@@ -41,15 +39,15 @@ func (c *Client) explainWrite(err error, w *adminpb.Write) error {
 	case apierrors.IsForbidden(err):
 		return hint.Wrapf(hint.Code(fmt.Errorf("write %s: %w", name, err), "not_allowed"), "you need RBAC permission to modify %s objects in namespace %s", name.Kind, name.Namespace)
 	}
-	return explain(err, c.connection.Host, "write "+name.String())
+	return c.server.Explain(err, "write "+name.String())
 }
 
 func (c *Client) write(ctx context.Context, w *adminpb.Write, dry []string) error {
-	resource, err := resourceOf(w.GetKind())
+	resource, err := registry.ResourceOf(w.GetKind())
 	if err != nil {
 		return err
 	}
-	of := c.dynamic.Resource(resource).Namespace(w.GetNamespace())
+	of := c.server.Dynamic.Resource(resource).Namespace(w.GetNamespace())
 	if len(w.GetJson()) == 0 {
 		o := metav1.DeleteOptions{DryRun: dry}
 		if w.GetExpect() > 0 {
@@ -69,13 +67,13 @@ func (c *Client) write(ctx context.Context, w *adminpb.Write, dry []string) erro
 			if w.GetExpect() != config.AnyVersion {
 				now.SetResourceVersion(strconv.FormatInt(w.GetExpect(), 10))
 			}
-			_, err = of.Update(ctx, replaced(now, u), metav1.UpdateOptions{FieldManager: writer, DryRun: dry})
+			_, err = of.Update(ctx, replaced(now, u), metav1.UpdateOptions{FieldManager: registry.CommandFieldManager, DryRun: dry})
 			return err
 		} else if !apierrors.IsNotFound(err) || w.GetExpect() != config.AnyVersion {
 			return err
 		}
 	}
-	_, err = of.Create(ctx, u, metav1.CreateOptions{FieldManager: writer, DryRun: dry})
+	_, err = of.Create(ctx, u, metav1.CreateOptions{FieldManager: registry.CommandFieldManager, DryRun: dry})
 	return err
 }
 

@@ -1,10 +1,11 @@
-package kube
+package apiserver
 
 import (
 	"context"
 	"errors"
 	"fmt"
 	"net"
+	"strings"
 
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
@@ -46,9 +47,9 @@ func (c Config) connect() (*rest.Config, error) {
 	return connection, nil
 }
 
-// explain gives an answer of the API server, or the lack of one, its kind and what to do about it.
-func explain(err error, server, doing string) error {
-	err = fmt.Errorf("%s at %s: %w", doing, server, err)
+// Explain gives an answer of the API server, or the lack of one, its kind and what to do about it.
+func (c *Client) Explain(err error, doing string) error {
+	err = fmt.Errorf("%s at %s: %w", doing, c.Connection.Host, err)
 	var network net.Error
 	switch {
 	case apierrors.IsUnauthorized(err):
@@ -63,4 +64,14 @@ func explain(err error, server, doing string) error {
 		return hint.Wrap(hint.Code(err, "unreachable"), "check that kubectl version can reach the API server")
 	}
 	return err
+}
+
+// otherWarnings logs the API server's warnings except those of our own webhook: commands print these findings themselves.
+type otherWarnings struct{}
+
+// HandleWarningHeaderWithContext implements rest.WarningHandlerWithContext.
+func (otherWarnings) HandleWarningHeaderWithContext(ctx context.Context, code int, agent, text string) {
+	if !strings.HasPrefix(text, "isthmus: ") {
+		rest.WarningLogger{}.HandleWarningHeaderWithContext(ctx, code, agent, text)
+	}
 }

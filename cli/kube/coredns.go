@@ -16,8 +16,8 @@ import (
 	"k8s.io/apimachinery/pkg/runtime"
 	release "k8s.io/apimachinery/pkg/util/version"
 
+	"isthmus.dev/isthmus/cli/kube/corefile"
 	"isthmus.dev/isthmus/deploy/installation"
-	"isthmus.dev/isthmus/discovery/kube/corefile"
 	"isthmus.dev/isthmus/internal/hint"
 )
 
@@ -158,10 +158,10 @@ func (c *Client) coreDNSVersion(ctx context.Context, pod corev1.PodTemplateSpec)
 	var pods corev1.PodList
 	if found == nil {
 		options := &metav1.ListOptions{LabelSelector: labels.Set(pod.Labels).String(), Limit: 5}
-		_ = c.core().Get().Namespace(metav1.NamespaceSystem).Resource("pods").VersionedParams(options, metav1.ParameterCodec).Do(ctx).Into(&pods)
+		_ = c.server.Core().Get().Namespace(metav1.NamespaceSystem).Resource("pods").VersionedParams(options, metav1.ParameterCodec).Do(ctx).Into(&pods)
 	}
 	for i := 0; found == nil && i < len(pods.Items); i++ {
-		log, _ := c.core().Get().Namespace(metav1.NamespaceSystem).Resource("pods").Name(pods.Items[i].Name).SubResource("log").
+		log, _ := c.server.Core().Get().Namespace(metav1.NamespaceSystem).Resource("pods").Name(pods.Items[i].Name).SubResource("log").
 			Param("container", coreDNSName).Param("limitBytes", "65536").DoRaw(ctx)
 		found = loggedVersion.FindStringSubmatch(string(log))
 	}

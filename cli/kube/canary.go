@@ -92,7 +92,7 @@ func (c *Client) runCanary(ctx context.Context, pod *corev1.Pod) (check health.C
 		}
 		backoff.Sleep(ctx, 200*time.Millisecond)
 		var now corev1.Pod
-		if err := c.core().Get().Namespace(pod.Namespace).Resource("pods").Name(pod.Name).Do(ctx).Into(&now); err == nil {
+		if err := c.server.Core().Get().Namespace(pod.Namespace).Resource("pods").Name(pod.Name).Do(ctx).Into(&now); err == nil {
 			latest = &now
 		} else if apierrors.IsNotFound(err) {
 			return health.Check{ID: "canary", Status: health.Warn, Message: "the canary pod was deleted before it finished", Hint: "run the check again"}
@@ -111,7 +111,7 @@ func (c *Client) runCanary(ctx context.Context, pod *corev1.Pod) (check health.C
 func (c *Client) deleteCanary(ctx context.Context, pod *corev1.Pod) error {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), canaryCleanup)
 	defer cancel()
-	err := c.core().Delete().Namespace(pod.Namespace).Resource("pods").Name(pod.Name).Body(metav1.NewDeleteOptions(0)).Do(ctx).Error()
+	err := c.server.Core().Delete().Namespace(pod.Namespace).Resource("pods").Name(pod.Name).Body(metav1.NewDeleteOptions(0)).Do(ctx).Error()
 	if apierrors.IsNotFound(err) {
 		return nil
 	}
@@ -122,7 +122,7 @@ func (c *Client) deleteCanary(ctx context.Context, pod *corev1.Pod) error {
 func (c *Client) deleteAbandonedCanaries(ctx context.Context, namespace string) {
 	var pods corev1.PodList
 	options := &metav1.ListOptions{LabelSelector: "app.kubernetes.io/name=" + trialName}
-	_ = c.core().Get().Namespace(namespace).Resource("pods").VersionedParams(options, metav1.ParameterCodec).Do(ctx).Into(&pods)
+	_ = c.server.Core().Get().Namespace(namespace).Resource("pods").VersionedParams(options, metav1.ParameterCodec).Do(ctx).Into(&pods)
 	for i := range pods.Items {
 		if time.Since(pods.Items[i].CreationTimestamp.Time) > canaryLifetime {
 			_ = c.deleteCanary(ctx, &pods.Items[i])
