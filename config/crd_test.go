@@ -10,6 +10,7 @@ import (
 	"testing"
 
 	"isthmus.dev/isthmus/test/kit/golden"
+	"isthmus.dev/isthmus/test/kit/kindexample"
 )
 
 const crdIntro = `# The CRDs of Isthmus's own kinds. Generated: go test ./config -run TestReference -update
@@ -111,12 +112,15 @@ func crdDescription(t *testing.T, k *kind, path string, s schema) string {
 	if i := slices.IndexFunc(k.support.table, func(f field) bool { return strings.TrimSuffix(f.path, ".*") == path }); i >= 0 {
 		f = k.support.table[i]
 	}
+	var summaries map[string]string
+	file := kindexample.Of(t, k.Name)
+	file.Decode(t, kindexample.CRD, &summaries)
 	summary := ""
-	for rest := k.Name + "." + path; rest != "" && summary == ""; _, rest, _ = strings.Cut(rest, ".") {
-		summary = crdSummaries[rest]
+	for rest := path; rest != "" && summary == ""; _, rest, _ = strings.Cut(rest, ".") {
+		summary = summaries[rest]
 	}
 	if summary+f.note == "" {
-		t.Errorf("%s: %s needs a note in its field table, or an entry in crdSummaries", k.Name, path)
+		t.Errorf("%s: %s needs a note in its field table, or an entry in %s", file.Path, path, kindexample.CRD)
 	}
 	if f.values == nil {
 		f.values = s.values()
@@ -126,93 +130,4 @@ func crdDescription(t *testing.T, k *kind, path string, s schema) string {
 		text += " Default: " + fallback + "."
 	}
 	return markdownLink.ReplaceAllString(text, "$1")
-}
-
-// crdSummaries say what a field is, where its note does not. A key is the end of KIND.PATH, and the longest applies.
-var crdSummaries = map[string]string{
-	"MeshSettings.spec": "Mesh-wide settings of this cluster: the supported fields of Istio's MeshConfig, and Isthmus's own. " +
-		"Must be named default and be in namespace isthmus-system.",
-	"RateLimit.spec":     "Limits the rate of requests to the selected workloads, per sidecar or globally through a rate limit server.",
-	"ObserverGrant.spec": "Lets other member clusters see this cluster's metrics and traces for the listed namespaces.",
-
-	"selector":     "Selects workloads by their labels.",
-	"limits":       "The limits. A request must pass each one that it matches.",
-	"limits.unit":  "The period that `requests` refers to.",
-	"limits.match": "The requests that count. Without it, all do.",
-	"limits.per":   "Keys that give each client a limit of its own.",
-	"shared":       "Counts the requests of all sidecars together, at a rate limit server.",
-
-	"tcpKeepalive":          "TCP keepalive for connections to services.",
-	"tcpKeepalive.interval": "The time between probes.",
-	"tcpKeepalive.probes":   "The number of unanswered probes that closes a connection.",
-	"defaultConfig.tracing": "Defaults for traces.",
-	"customTags":            "Attributes of every span, by name.",
-	"customTags.literal":    "A fixed value.",
-	"environment":           "A value from the proxy's environment.",
-
-	"accessLogEncoding":              "The encoding of access logs.",
-	"accessLogFormat":                "The format of access log entries.",
-	"defaultConfig":                  "Settings of this cluster's proxies.",
-	"defaultProviders":               "The telemetry providers of workloads that name none.",
-	"defaultProviders.metrics":       "The provider of metrics.",
-	"defaultServiceExportTo":         "The namespaces that see a service.",
-	"defaultVirtualServiceExportTo":  "The namespaces that see a VirtualService.",
-	"defaultDestinationRuleExportTo": "The namespaces that see a DestinationRule.",
-	"gatewayTopology":                "Describes the proxies in front of ingress gateways.",
-	"proxyHeaders":                   "How proxies treat HTTP headers.",
-	"outboundTrafficPolicy":          "Whether workloads may reach destinations that the mesh does not know.",
-	"pathNormalization":              "How proxies normalize request paths.",
-	"serviceSettings":                "Settings for groups of hosts.",
-	"serviceSettings.settings":       "The settings of these hosts.",
-	"localityLbSetting":              "Locality load balancing for hosts whose DestinationRule sets none.",
-	"distribute":                     "Splits traffic between localities by weight.",
-	"distribute.from":                "The client's locality.",
-	"distribute.to":                  "The weight of each destination locality.",
-	"failover":                       "The region that each region's traffic fails over to.",
-	"failover.from":                  "The client's region.",
-	"failover.to":                    "The region to fail over to.",
-	"failoverPriority":               "The labels that rank endpoints.",
-
-	"connectionSettings":                    "Timeouts and limits for the clients of ingress and egress gateways.",
-	"listenerPerConnectionBufferLimitBytes": "The buffer size of a connection.",
-	"httpIdleTimeout":                       "How long a connection without requests stays open.",
-	"httpMaxConnectionDuration":             "The maximum age of a connection.",
-	"httpDrainTimeout":                      "How long a closing HTTP/2 connection accepts new requests.",
-	"httpRequestHeadersTimeout":             "Limits the time to receive a request's headers.",
-	"httpStreamIdleTimeout":                 "How long a request may transfer no data.",
-	"httpMaxStreamDuration":                 "Limits the total time of a request and its response.",
-	"httpMaxConcurrentStreams":              "Limits the concurrent requests of an HTTP/2 connection.",
-	"http2InitialStreamWindowSize":          "The flow-control window of a stream, in bytes.",
-	"http2InitialConnectionWindowSize":      "The flow-control window of a connection, in bytes.",
-	"httpHeadersWithUnderscoresAction":      "What happens to a header with an underscore in its name.",
-	"httpMergeSlashes":                      "Merges adjacent slashes in a path.",
-	"httpPathWithEscapedSlashesAction":      "What happens to a path with %2F or %5C.",
-
-	"extensionProviders":              "Providers of external authorization, access logs, traces and metrics.",
-	"envoyFileAccessLog":              "Writes access logs to a file.",
-	"envoyFileAccessLog.path":         "The log file.",
-	"envoyOtelAls":                    "Sends access logs as OpenTelemetry log records.",
-	"opentelemetry":                   "The provider of traces.",
-	"prometheus":                      "The provider of metrics.",
-	"logFormat":                       "The format of an entry.",
-	"logName":                         "The name of the log.",
-	"omitEmptyValues":                 "Omits the values that are empty.",
-	"envoyExtAuthzHttp":               "An external authorization server that uses HTTP.",
-	"envoyExtAuthzGrpc":               "An external authorization server that uses Envoy's gRPC API.",
-	"port":                            "The service's port.",
-	"envoyExtAuthzHttp.timeout":       "How long a request waits for the server.",
-	"envoyExtAuthzGrpc.timeout":       "How long a request waits for the server.",
-	"failOpen":                        "Allows requests while the server fails.",
-	"clearRouteCache":                 "Selects the route again after the server has changed headers.",
-	"statusOnError":                   "The HTTP status that clients get while the server fails.",
-	"includeRequestBodyInCheck":       "Sends the request body to the server.",
-	"maxRequestBytes":                 "The largest body that is buffered.",
-	"allowPartialMessage":             "Sends the start of a larger body instead of denying the request.",
-	"packAsBytes":                     "Sends the body as bytes instead of UTF-8 text.",
-	"pathPrefix":                      "Prepended to the path of the authorization request.",
-	"includeRequestHeadersInCheck":    "What the server receives of the request.",
-	"includeAdditionalHeadersInCheck": "Fixed headers of the authorization request.",
-	"headersToUpstreamOnAllow":        "What the application receives of the server's response.",
-	"headersToDownstreamOnDeny":       "What a denied client receives of the server's response.",
-	"headersToDownstreamOnAllow":      "What an allowed client receives of the server's response.",
 }

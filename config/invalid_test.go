@@ -11,6 +11,7 @@ import (
 
 	"isthmus.dev/isthmus/mesh"
 	"isthmus.dev/isthmus/rule"
+	"isthmus.dev/isthmus/test/kit/kindexample"
 )
 
 // storedObject builds an object as a registry holds it from its annotations and spec in YAML.
@@ -88,93 +89,20 @@ func effectOf(value any) string {
 }
 
 func TestInvalidStoredObjectOfEveryKind(t *testing.T) {
-	const (
-		web      = "selector: {matchLabels: {app: web}}"
-		badRule  = "rules: [{when: [{key: unknown, values: [x]}]}]"
-		gateway  = "targetRefs: [{group: gateway.networking.k8s.io, kind: Gateway, name: edge}]"
-		registry = "outboundTrafficPolicy: {mode: REGISTRY_ONLY}"
-		provider = "{name: opa, envoyExtAuthzGrpc: {service: opa.shop.svc.cluster.local, port: 9191}}"
-	)
-	tested := map[string]bool{}
-	for _, c := range []struct{ why, kind, annotations, spec, want string }{
-		{"it denies only the workloads it selects", KindAuthorizationPolicy, "", "{" + web + ", " + badRule + "}", "refuse, for map[app:web]"},
-		{"a label that is a number does not widen the selector", KindAuthorizationPolicy, "", "{selector: {matchLabels: {app: web, version: 2}}}", "refuse, for map[app:web version:2]"},
-		{"the protobuf spelling of the selector", KindAuthorizationPolicy, "", "{selector: {match_labels: {app: web}}, " + badRule + "}", "refuse, for map[app:web]"},
-		{"without a selector it selects the namespace", KindAuthorizationPolicy, "", "{" + badRule + "}", "refuse"},
-		{"an empty targetRefs is no target", KindAuthorizationPolicy, "", "{targetRefs: [], " + badRule + "}", "refuse"},
-		{"targetRefs select their Gateway", KindAuthorizationPolicy, "", "{" + gateway + ", " + badRule + "}", "refuse, for map[" + mesh.LabelGatewayName + ":edge]"},
-		{"a Service target selects no sidecar", KindAuthorizationPolicy, "", "{targetRef: {kind: Service, name: web}, " + badRule + "}", "nothing"},
-		{"a selector next to targetRefs still selects", KindAuthorizationPolicy, "", "{" + gateway + ", " + web + "}", "refuse, for map[app:web]"},
-		{"a dry run denies nothing", KindAuthorizationPolicy, `istio.io/dry-run: "true"`, "{" + badRule + "}", "nothing"},
-		{"a dry run that is switched off", KindAuthorizationPolicy, `istio.io/dry-run: "false"`, "{" + badRule + "}", "refuse"},
-		{"AUDIT denies nothing", KindAuthorizationPolicy, "", "{action: AUDIT, " + badRule + "}", "nothing"},
-
-		{"STRICT holds, its exception does not", KindPeerAuthentication, "", "{" + web + ", mtls: {mode: STRICT}, portLevelMtls: {9090: {mode: PERMISSIVE}}, new: 1}", "strict, for map[app:web]"},
-		{"a STRICT port holds", KindPeerAuthentication, "", "{" + web + ", mtls: {mode: PERMISSIVE}, portLevelMtls: {8080: {mode: STRICT}, 0: {mode: STRICT}}}", "ports map[8080:strict], for map[app:web]"},
-		{"PERMISSIVE does not turn STRICT", KindPeerAuthentication, "", "{mtls: {mode: PERMISSIVE}, new: 1}", "nothing"},
-		{"an unknown mode may be a strict one", KindPeerAuthentication, "", "{mtls: {mode: NEW}}", "strict"},
-
-		{"valid rules hold, tokens of the others are rejected", KindRequestAuthentication, "",
-			"{" + web + ", jwtRules: [{issuer: a, jwksUri: 'https://a.example/k'}, {issuer: b, jwksUri: 'ftp://b', outputClaimToHeaders: [{header: x-user, claim: sub}, {header: host}]}]}",
-			"keys at https://a.example/k, tokens rejected, x-user protected, for map[app:web]"},
-		{"a rule without its invalid audience would accept too much", KindRequestAuthentication, "", "{jwtRules: [{issuer: a, jwksUri: 'https://a.example/k', audiences: ['']}]}", "tokens rejected"},
-		{"targetRefs select their Gateway", KindRequestAuthentication, "", "{" + gateway + ", jwtRules: [{issuer: a}]}", "tokens rejected, for map[" + mesh.LabelGatewayName + ":edge]"},
-
-		{"REGISTRY_ONLY and valid hosts hold", KindSidecar, "", "{workloadSelector: {labels: {app: web}}, " + registry + ", egress: [{bind: 127.0.0.1, hosts: [./*, typo]}]}",
-			"REGISTRY_ONLY true, hosts [{. *}], for map[app:web]"},
-		{"REGISTRY_ONLY holds next to an invalid field", KindSidecar, "", "{outboundTrafficPolicy: {mode: REGISTRY_ONLY, egressProxy: {host: a.example}}}", "REGISTRY_ONLY true"},
-		{"a demand for TLS holds", KindSidecar, "", "{ingress: [{port: {number: 8443}, tls: {mode: MUTUAL}}], new: 1}", "port 8443 closed"},
-		{"ALLOW_ANY does not hold", KindSidecar, "", "{outboundTrafficPolicy: {mode: ALLOW_ANY}, new: 1}", "nothing"},
-
-		{"valid fields hold", KindMeshSettings, "", "{rootNamespace: mesh, " + registry + ", ingressClass: istio, extensionProviders: [{name: broken}, " + provider + "]}", "REGISTRY_ONLY, root mesh, providers [opa]"},
-		{"an invalid root namespace does not", KindMeshSettings, "", "{rootNamespace: 'A B', outboundTrafficPolicy: {mode: REGISTRY_ONLY, new: 1}}", "REGISTRY_ONLY"},
-
-		{"valid TLS holds", KindDestinationRule, "", "{host: web, trafficPolicy: {tls: {mode: SIMPLE}, new: 1}}", "host TLS"},
-		{"invalid TLS closes the host", KindDestinationRule, "", "{host: web, trafficPolicy: {tls: {mode: SIMPLE, caCrl: /etc/certs/a.crl}}}", "host closed"},
-		{"an unknown mode may be TLS", KindDestinationRule, "", "{host: web, trafficPolicy: {tls: {mode: NEW}}}", "host closed"},
-		{"no port or subset stays open", KindDestinationRule, "",
-			"{host: web, subsets: [{name: a, trafficPolicy: {tls: {mode: DISABLE}}}], trafficPolicy: {tls: {mode: NEW}, portLevelSettings: [{port: {number: 80}}]}}",
-			"host closed, port 80 closed, subset a closed"},
-		{"the TLS of an invalid port is not lost", KindDestinationRule, "",
-			"{host: web, trafficPolicy: {portLevelSettings: [{port: {number: 80}, tls: {mode: SIMPLE}, new: 1}]}}", "host closed"},
-		{"an invalid selector shares no credential", KindDestinationRule, "",
-			"{host: web, workloadSelector: {labels: {app: a}}, trafficPolicy: {tls: {mode: MUTUAL, credentialName: a}}}", "host closed, for [shop]"},
-		{"an invalid exportTo reaches no other namespace", KindDestinationRule, "", "{host: web, exportTo: ['A B'], trafficPolicy: {tls: {mode: SIMPLE}}}", "host TLS, for [shop]"},
-		{"plaintext does not hold", KindDestinationRule, "", "{host: web, trafficPolicy: {tls: {mode: DISABLE}}, new: 1}", "nothing"},
-		{"a label is no demand", KindDestinationRule, "", "{host: web, subsets: [{name: a, labels: {tls: 'on'}}], new: 1}", "nothing"},
-
-		{"no port", KindService, "", "{ports: []}", "nothing"},
-		{"it exports to no cluster rather than to all", KindServiceExport, AnnotationExportTo + ": 'A B'", "{}", "nothing"},
-		{"no routes", KindVirtualService, "", "{hosts: [web], new: 1}", "nothing"},
-		{"no policy", KindDestinationRule, "", "{host: web, new: 1}", "nothing"},
-		{"no host", KindServiceEntry, "", "{hosts: [a.example], new: 1}", "nothing"},
-		{"no listener", KindGateway, "", "{new: 1}", "nothing"},
-		{"no endpoint", KindWorkloadEntry, "", "{address: nowhere}", "nothing"},
-		{"no template", KindWorkloadGroup, "", "{new: 1}", "nothing"},
-		{"no logs", KindTelemetry, "", "{new: 1}", "nothing"},
-		{"no limit", KindRateLimit, "", "{new: 1}", "nothing"},
-		{"no access", KindObserverGrant, "", "{new: 1}", "nothing"},
-		{"no listener", KindAPIGateway, "", "{listeners: [{name: a, port: 80, protocol: HTTP}], new: 1}", "nothing"},
-		{"no routes", KindHTTPRoute, "", "{new: 1}", "nothing"},
-		{"no routes", KindGRPCRoute, "", "{rules: [{}], new: 1}", "nothing"},
-		{"no routes", KindTLSRoute, "", "{rules: [{}], new: 1}", "nothing"},
-		{"no routes", KindTCPRoute, "", "{rules: [{}], new: 1}", "nothing"},
-		{"no listener", KindListenerSet, "", "{new: 1}", "nothing"},
-		{"no settings; see TestInvalidEnvoyFilterDenies for guards", KindEnvoyFilter, "", "{new: 1}", "nothing"},
-		{"no target", KindBackendTLSPolicy, "", "{new: 1}", "nothing"},
-		{"no plaintext", KindBackendTLSPolicy, "", "{targetRefs: [{kind: Service, name: web}], new: 1}", "fails web.shop.svc.cluster.local"},
-		{"no grant", KindReferenceGrant, "", "{new: 1}", "nothing"},
-	} {
-		tested[c.kind] = true
-		value, findings := Compile(storedObject(t, c.kind, c.annotations, c.spec))
-		reported := slices.ContainsFunc(findings, func(f mesh.Finding) bool { return f.Code == mesh.CodeClosed })
-		if got := effectOf(value); got != c.want || !HasError(findings) || reported != (got != "nothing") {
-			t.Errorf("%s: %s:\n got %s\nwant %s, an error, and %s if anything is enforced\n%s", c.kind, c.why, got, c.want, mesh.CodeClosed, render(findings))
-		}
-	}
 	for _, k := range Kinds() {
-		if !tested[k.Name] {
-			t.Errorf("no case for %s", k.Name)
+		var cases []struct{ Why, Annotations, Spec, Enforces string }
+		file := kindexample.Of(t, k.Name)
+		file.Decode(t, kindexample.Invalid, &cases)
+		if len(cases) == 0 {
+			t.Errorf("%s has no case in %s", file.Path, kindexample.Invalid)
+		}
+		for _, c := range cases {
+			value, findings := Compile(storedObject(t, k.Name, c.Annotations, c.Spec))
+			reported := slices.ContainsFunc(findings, func(f mesh.Finding) bool { return f.Code == mesh.CodeClosed })
+			if got := effectOf(value); got != c.Enforces || !HasError(findings) || reported != (got != "nothing") {
+				t.Errorf("%s: %s:\n got %s\nwant %s, an error, and %s if anything is enforced\n%s",
+					file.Path, c.Why, got, c.Enforces, mesh.CodeClosed, render(findings))
+			}
 		}
 	}
 }

@@ -7,18 +7,15 @@ import (
 	"strings"
 	"testing"
 
+	"google.golang.org/protobuf/encoding/protojson"
 	"google.golang.org/protobuf/proto"
-	"google.golang.org/protobuf/types/known/durationpb"
-	"google.golang.org/protobuf/types/known/structpb"
-	"google.golang.org/protobuf/types/known/wrapperspb"
+	"google.golang.org/protobuf/types/known/anypb"
 	meshconfig "istio.io/api/mesh/v1alpha1"
-	istio "istio.io/api/networking/v1alpha3"
-	security "istio.io/api/security/v1beta1"
-	telemetry "istio.io/api/telemetry/v1alpha1"
 
 	istioconfig "isthmus.dev/isthmus/config/istio"
 	"isthmus.dev/isthmus/mesh"
 	"isthmus.dev/isthmus/rule"
+	"isthmus.dev/isthmus/test/kit/kindexample"
 )
 
 func TestEveryMeshConfigFieldHasAVerdict(t *testing.T) {
@@ -133,69 +130,29 @@ func TestListenerOptions(t *testing.T) {
 	}
 }
 
-// zeroValueSpecs has an object of each of Istio's kinds that relies on the zero values of enums, numbers and messages.
-func zeroValueSpecs() map[string]proto.Message {
-	route := func(weight int32) *istio.HTTPRouteDestination {
-		return &istio.HTTPRouteDestination{Destination: &istio.Destination{Host: fmt.Sprint("web-", weight)}, Weight: weight}
+// zeroValueSpec returns a kind's section zero.yaml in Istio's Go type.
+func zeroValueSpec(t *testing.T, file *kindexample.File) proto.Message {
+	t.Helper()
+	var text json.RawMessage
+	file.Decode(t, kindexample.Zero, &text)
+	var packed anypb.Any
+	if err := protojson.Unmarshal(text, &packed); err != nil {
+		t.Fatalf("%s: %s: %v", file.Path, kindexample.Zero, err)
 	}
-	ring := &istio.LoadBalancerSettings_ConsistentHashLB{
-		HashKey: &istio.LoadBalancerSettings_ConsistentHashLB_UseSourceIp{UseSourceIp: true},
-		HashAlgorithm: &istio.LoadBalancerSettings_ConsistentHashLB_RingHash_{
-			RingHash: &istio.LoadBalancerSettings_ConsistentHashLB_RingHash{MinimumRingSize: 2048},
-		},
+	spec, err := packed.UnmarshalNew()
+	if err != nil {
+		t.Fatal(err)
 	}
-	return map[string]proto.Message{
-		KindSidecar: &istio.Sidecar{OutboundTrafficPolicy: &istio.OutboundTrafficPolicy{Mode: istio.OutboundTrafficPolicy_REGISTRY_ONLY}},
-		KindEnvoyFilter: &istio.EnvoyFilter{ConfigPatches: []*istio.EnvoyFilter_EnvoyConfigObjectPatch{{
-			ApplyTo: istio.EnvoyFilter_VIRTUAL_HOST, Match: &istio.EnvoyFilter_EnvoyConfigObjectMatch{Context: istio.EnvoyFilter_ANY},
-			Patch: &istio.EnvoyFilter_Patch{Operation: istio.EnvoyFilter_Patch_MERGE, Value: &structpb.Struct{}},
-		}}},
-		KindMeshSettings: &meshconfig.MeshConfig{
-			OutboundTrafficPolicy: &meshconfig.MeshConfig_OutboundTrafficPolicy{Mode: meshconfig.MeshConfig_OutboundTrafficPolicy_REGISTRY_ONLY},
-			InboundTrafficPolicy:  &meshconfig.MeshConfig_InboundTrafficPolicy{}, PathNormalization: &meshconfig.MeshConfig_ProxyPathNormalization{},
-			MeshMTLS: &meshconfig.MeshConfig_TLSConfig{}, ProtocolDetectionTimeout: durationpb.New(0),
-		},
-		KindVirtualService: &istio.VirtualService{Hosts: []string{"web"}, Http: []*istio.HTTPRoute{{
-			Route: []*istio.HTTPRouteDestination{route(100), route(0)}, Retries: &istio.HTTPRetry{Attempts: 0}, Timeout: durationpb.New(0),
-			Mirror: &istio.Destination{Host: "copy"}, MirrorPercentage: &istio.Percent{Value: 0},
-		}}},
-		KindDestinationRule: &istio.DestinationRule{Host: "web", TrafficPolicy: &istio.TrafficPolicy{
-			Tls:              &istio.ClientTLSSettings{Mode: istio.ClientTLSSettings_DISABLE},
-			OutlierDetection: &istio.OutlierDetection{Consecutive_5XxErrors: wrapperspb.UInt32(0)},
-			LoadBalancer:     &istio.LoadBalancerSettings{LbPolicy: &istio.LoadBalancerSettings_ConsistentHash{ConsistentHash: ring}},
-		}},
-		KindServiceEntry: &istio.ServiceEntry{
-			Hosts: []string{"api.example.com"}, Location: istio.ServiceEntry_MESH_EXTERNAL, Resolution: istio.ServiceEntry_NONE,
-			Ports: []*istio.ServicePort{{Number: 443, Name: "tls", Protocol: "TLS"}},
-		},
-		KindGateway: &istio.Gateway{Selector: map[string]string{"istio": "ingressgateway"}, Servers: []*istio.Server{{
-			Hosts: []string{"a.example.com"}, Port: &istio.Port{Number: 443, Name: "tls", Protocol: "TLS"},
-			Tls: &istio.ServerTLSSettings{Mode: istio.ServerTLSSettings_PASSTHROUGH},
-		}}},
-		KindWorkloadEntry:         &istio.WorkloadEntry{Address: "192.0.2.1", Weight: 0},
-		KindWorkloadGroup:         &istio.WorkloadGroup{Metadata: &istio.WorkloadGroup_ObjectMeta{}, Template: &istio.WorkloadEntry{}},
-		KindPeerAuthentication:    &security.PeerAuthentication{Mtls: &security.PeerAuthentication_MutualTLS{}},
-		KindAuthorizationPolicy:   &security.AuthorizationPolicy{Action: security.AuthorizationPolicy_ALLOW, Rules: []*security.Rule{{}}},
-		KindRequestAuthentication: &security.RequestAuthentication{JwtRules: []*security.JWTRule{{Issuer: "https://a.example"}}},
-		KindTelemetry: &telemetry.Telemetry{
-			Tracing: []*telemetry.Tracing{{Match: &telemetry.Tracing_TracingSelector{}, RandomSamplingPercentage: wrapperspb.Double(0)}},
-			Metrics: []*telemetry.Metrics{{Overrides: []*telemetry.MetricsOverrides{{
-				Match: &telemetry.MetricSelector{MetricMatch: &telemetry.MetricSelector_Metric{}}, Disabled: wrapperspb.Bool(true),
-			}}}},
-		},
-	}
+	return spec
 }
 
 func TestObjectsFromIstiosGoTypesAreAccepted(t *testing.T) {
-	specs := zeroValueSpecs()
 	for _, k := range Kinds() {
-		if specs[k.Name] == nil {
-			if strings.HasSuffix(k.Group, ".istio.io") {
-				t.Errorf("%s needs an object in zeroValueSpecs", k.Name)
-			}
+		file := kindexample.Of(t, k.Name)
+		if !strings.HasSuffix(k.Group, ".istio.io") && !file.Has(kindexample.Zero) {
 			continue
 		}
-		spec, err := json.Marshal(specs[k.Name]) // as Istio's client does
+		spec, err := json.Marshal(zeroValueSpec(t, file)) // as Istio's client does
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -7,9 +7,8 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/rogpeppe/go-internal/txtar"
-
 	"isthmus.dev/isthmus/test/kit/golden"
+	"isthmus.dev/isthmus/test/kit/kindexample"
 )
 
 // TestReference checks each kind's page in docs/reference against its field table, compiles the page's example, and checks that
@@ -17,12 +16,8 @@ import (
 func TestReference(t *testing.T) {
 	for name, k := range kinds() {
 		page := strings.ToLower(name)
-		source, err := txtar.ParseFile("testdata/reference/" + page + ".txtar")
-		if err != nil || len(source.Files) != 1 {
-			t.Fatalf("%s needs an introduction and one example in testdata/reference: %v", name, err)
-		}
-		example := source.Files[0]
-		objects, findings := Decode([]File{{Name: example.Name, Data: example.Data}}, "")
+		source := kindexample.Of(t, name)
+		objects, findings := Decode([]File{{Name: source.Path, Data: []byte(source.Text(t, kindexample.Example))}}, "")
 		if len(findings) > 0 || len(objects) != 1 || objects[0].Kind != name {
 			t.Errorf("the example of %s gives %d objects and the findings %v, want one of that kind and no findings", name, len(objects), findings)
 		}

@@ -8,10 +8,9 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/rogpeppe/go-internal/txtar"
-
 	"isthmus.dev/isthmus/config/istio"
 	"isthmus.dev/isthmus/mesh"
+	"isthmus.dev/isthmus/test/kit/kindexample"
 )
 
 // policyPlaces are the paths under which a DestinationRule repeats the fields of a traffic policy, port-level ones last.
@@ -26,11 +25,11 @@ var describedWith = map[string]string{
 }
 
 // referencePage renders a kind's page: the introduction and example from source, then the kind's field table.
-func referencePage(t *testing.T, k *kind, source *txtar.Archive) []byte {
+func referencePage(t *testing.T, k *kind, source *kindexample.File) []byte {
 	t.Helper()
 	var b bytes.Buffer
 	fmt.Fprintf(&b, "<!-- Generated: %s -->\n", "go test ./config -run TestReference -update")
-	fmt.Fprintf(&b, "# %s\n\n%s\n```yaml\n%s```\n", k.Name, source.Comment, source.Files[0].Data)
+	fmt.Fprintf(&b, "# %s\n\n%s\n```yaml\n%s```\n", k.Name, source.Introduction, source.Text(t, kindexample.Example))
 	if len(k.Versions) > 1 {
 		fmt.Fprintf(&b, "\nAccepted API versions: `%s`.\n", strings.Join(k.Versions, "`, `"))
 	}

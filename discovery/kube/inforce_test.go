@@ -1,7 +1,9 @@
 package kube
 
 import (
+	"cmp"
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"log/slog"
@@ -19,6 +21,7 @@ import (
 	"isthmus.dev/isthmus/config"
 	"isthmus.dev/isthmus/mesh"
 	"isthmus.dev/isthmus/rule"
+	"isthmus.dev/isthmus/test/kit/kindexample"
 )
 
 // leader is one run of a source whose state is in the Secrets of a test server.
@@ -88,30 +91,6 @@ func (l *leader) meaning() any {
 }
 
 func TestLastValidVersionOfEveryKindStaysInForce(t *testing.T) {
-	specs := map[string]string{
-		config.KindServiceExport:         "{}",
-		config.KindVirtualService:        "{hosts: [web], http: [{timeout: 2s, route: [{destination: {host: web}}]}]}",
-		config.KindDestinationRule:       "{host: web, subsets: [{name: v1, labels: {version: v1}}]}",
-		config.KindServiceEntry:          "{hosts: [a.example.com], resolution: DNS, ports: [{number: 80, name: http, protocol: HTTP}]}",
-		config.KindGateway:               "{selector: {istio: ingressgateway}, servers: [{port: {number: 80, name: http, protocol: HTTP}, hosts: ['*']}]}",
-		config.KindSidecar:               "{outboundTrafficPolicy: {mode: REGISTRY_ONLY}}",
-		config.KindPeerAuthentication:    "{mtls: {mode: STRICT}}",
-		config.KindRequestAuthentication: "{jwtRules: [{issuer: 'https://a.example'}]}",
-		config.KindAuthorizationPolicy:   "{action: DENY, rules: [{to: [{operation: {paths: [/admin]}}]}]}",
-		config.KindTelemetry:             "{tracing: [{randomSamplingPercentage: 2.5}]}",
-		config.KindRateLimit:             "{limits: [{requests: 5, unit: HOUR}]}",
-		config.KindObserverGrant:         "{clusters: [east], namespaces: [shop]}",
-		config.KindAPIGateway:            "{gatewayClassName: isthmus, listeners: [{name: http, port: 80, protocol: HTTP}]}",
-		config.KindListenerSet:           "{parentRef: {name: web}, listeners: [{name: http, port: 80, protocol: HTTP}]}",
-		config.KindHTTPRoute:             "{parentRefs: [{name: web}], rules: [{backendRefs: [{name: web, port: 80}]}]}",
-		config.KindGRPCRoute:             "{parentRefs: [{name: web}], rules: [{backendRefs: [{name: web, port: 80}]}]}",
-		config.KindTLSRoute:              "{parentRefs: [{name: web}], hostnames: [a.example], rules: [{backendRefs: [{name: web, port: 443}]}]}",
-		config.KindTCPRoute:              "{parentRefs: [{name: web}], rules: [{backendRefs: [{name: web, port: 5432}]}]}",
-		config.KindReferenceGrant:        "{from: [{group: gateway.networking.k8s.io, kind: HTTPRoute, namespace: a}], to: [{group: '', kind: Service}]}",
-		config.KindBackendTLSPolicy:      "{targetRefs: [{group: '', kind: Service, name: web}], validation: {hostname: a, wellKnownCACertificates: System}}",
-		config.KindEnvoyFilter:           "{configPatches: [{applyTo: VIRTUAL_HOST, patch: {operation: MERGE, value: {response_headers_to_remove: [a]}}}]}",
-		config.KindMeshSettings:          "{rootNamespace: mesh, outboundTrafficPolicy: {mode: REGISTRY_ONLY}}",
-	}
 	for _, kind := range config.Kinds() {
 		if kind.Name == config.KindService || kind.Name == config.KindWorkloadEntry || kind.Name == config.KindWorkloadGroup {
 			continue // see inForce
@@ -121,7 +100,9 @@ func TestLastValidVersionOfEveryKindStaysInForce(t *testing.T) {
 				return parseOne(t, fmt.Sprintf("{apiVersion: %s, kind: %s, metadata: {name: default, namespace: %s, uid: %s, creationTimestamp: '2026-01-02T03:04:05Z'}, spec: %s}",
 					kind.APIVersion(), kind.Written(), mesh.SystemNamespace, uid, spec))
 			}
-			valid, invalid := version("first", specs[kind.Name]), version("first", "{unknown: 1}")
+			var example map[string]json.RawMessage
+			kindexample.Of(t, kind.Name).Decode(t, kindexample.Example, &example)
+			valid, invalid := version("first", cmp.Or(string(example["spec"]), "{}")), version("first", "{unknown: 1}")
 			server, client, _ := withSecrets(t)
 			l := startLeader(t, client, valid)
 			want := l.meaning()

@@ -6,20 +6,23 @@ import (
 	"fmt"
 	"iter"
 	"maps"
-	"os"
 	"slices"
 	"strings"
 	"testing"
 
-	"sigs.k8s.io/yaml"
-
 	"isthmus.dev/isthmus/config"
 	"isthmus.dev/isthmus/mesh"
+	"isthmus.dev/isthmus/test/kit/kindexample"
 )
 
 type object = map[string]any
 
-// example is an entry of testdata/examples.yaml.
+// example is an entry of the section disruption.yaml in a kind's example file. It replaces the object of the same name in
+// testdata/mesh.yaml.
+//
+// By default, no change that involves an example may close a connection. Exceptions are regular expressions for the losses:
+// Adds when the example is applied, and Changes when it is reverted or one of its fields is added or removed.
+// docs/reference/http.md lists the exceptions for users.
 type example struct {
 	About, Adds, Changes  string
 	Kind, Name, Namespace string
@@ -47,21 +50,18 @@ func (e example) decode(spec object) ([]config.Object, []mesh.Finding) {
 	return config.Decode([]config.File{{Name: "example.json", Data: data}}, "shop")
 }
 
-func examples(t *testing.T) []example {
+func examples(t *testing.T) (out []example) {
 	t.Helper()
-	data, err := os.ReadFile("testdata/examples.yaml")
-	if err != nil {
-		t.Fatal(err)
-	}
-	var all, out []example
-	if err := yaml.Unmarshal(data, &all); err != nil {
-		t.Fatal(err)
-	}
-	for _, e := range all {
-		if e.Policy == nil {
-			out = append(out, e)
-		} else {
-			out = append(out, destinationRules(e)...)
+	for _, kind := range config.Kinds() {
+		var all []example
+		kindexample.Of(t, kind.Name).Decode(t, kindexample.Disruption, &all)
+		for _, e := range all {
+			e.Kind = kind.Name
+			if e.Policy == nil {
+				out = append(out, e)
+			} else {
+				out = append(out, destinationRules(e)...)
+			}
 		}
 	}
 	return out
@@ -146,11 +146,10 @@ func TestEverySupportedFieldHasAnExample(t *testing.T) {
 			}
 		}
 	}
-	notRules := []string{config.KindService, config.KindWorkloadEntry, config.KindWorkloadGroup, config.KindObserverGrant}
 	for _, kind := range config.Kinds() {
 		for _, path := range kind.Fields() {
-			if !slices.Contains(notRules, kind.Name) && !used[kind.Name+" "+strings.TrimSuffix(path, ".*")] {
-				t.Errorf("%s %s: add the field to an example in testdata/examples.yaml", kind.Name, path)
+			if used[kind.Name+" spec"] && !used[kind.Name+" "+strings.TrimSuffix(path, ".*")] {
+				t.Errorf("%s: use %s in an entry of %s", kindexample.Of(t, kind.Name).Path, path, kindexample.Disruption)
 			}
 		}
 	}
