@@ -2,9 +2,7 @@
 package apiservertest
 
 import (
-	"bytes"
 	"encoding/json"
-	"errors"
 	"io"
 	"maps"
 	"net/http"
@@ -21,11 +19,11 @@ import (
 	"k8s.io/apimachinery/pkg/labels"
 	"k8s.io/apimachinery/pkg/runtime"
 	"k8s.io/apimachinery/pkg/runtime/serializer"
-	"k8s.io/apimachinery/pkg/util/yaml"
 	"k8s.io/client-go/rest"
 
 	"isthmus.dev/isthmus/deploy/installation"
 	"isthmus.dev/isthmus/discovery/kube/apiserver"
+	"isthmus.dev/isthmus/internal/yamlstream"
 )
 
 // Codecs encode and decode the core group's types, which clients send as protobuf.
@@ -218,17 +216,19 @@ func Documents(objects ...string) string {
 // Parse decodes YAML documents, and omits empty ones.
 func Parse(documents []byte) ([]*unstructured.Unstructured, error) {
 	var all []*unstructured.Unstructured
-	decoder := yaml.NewYAMLToJSONDecoder(bytes.NewReader(documents))
-	for {
-		u := &unstructured.Unstructured{}
-		err := decoder.Decode(&u.Object)
-		switch {
-		case errors.Is(err, io.EOF):
-			return all, nil
-		case err != nil:
+	var reader yamlstream.Reader
+	for document := range yamlstream.Split(documents) {
+		text, err := reader.JSON(document)
+		if err != nil {
 			return nil, err
-		case len(u.Object) > 0:
+		}
+		u := &unstructured.Unstructured{}
+		if err := json.Unmarshal(text, &u.Object); err != nil {
+			return nil, err
+		}
+		if len(u.Object) > 0 {
 			all = append(all, u)
 		}
 	}
+	return all, nil
 }
