@@ -83,6 +83,12 @@ type PolicyReader interface {
 	DenyingPlaintext(context.Context) ([]mesh.Finding, error)
 }
 
+// SecretWriter is a Platform that writes Secrets with the user's credentials.
+type SecretWriter interface {
+	PutTLSSecret(context.Context, *mesh.Credential) (replaced bool, err error)
+	DeleteTLSSecret(context.Context, mesh.CredentialName) error
+}
+
 // Opener opens a Kubernetes cluster.
 type Opener func(Kubernetes) (Platform, error)
 

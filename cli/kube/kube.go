@@ -6,7 +6,7 @@
 //	coredns.go                 the clusterset zone; corednspatch.go adds it, corednscheck.go tests it
 //	forward.go                 port forwarding to the leader and to pods
 //	read.go, clusterdomain.go  reading a cluster once, as its control plane would
-//	locate.go, write.go        reading and writing single objects
+//	locate.go, write.go        reading and writing single objects; tlssecret.go writes TLS Secrets
 package kube
 
 import (

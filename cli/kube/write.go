@@ -18,6 +18,9 @@ import (
 	"isthmus.dev/isthmus/mesh"
 )
 
+// writer is who has written a field that a command has changed.
+const writer = "isthmus"
+
 // Write makes changes of objects, with the rights of the client's account. All are tried before the first is made: an API server has no
 // transactions.
 func (c *Client) Write(ctx context.Context, changes []*adminpb.Write) error {
@@ -67,13 +70,13 @@ func (c *Client) write(ctx context.Context, w *adminpb.Write, dry []string) erro
 			if w.GetExpect() != config.AnyVersion {
 				now.SetResourceVersion(strconv.FormatInt(w.GetExpect(), 10))
 			}
-			_, err = of.Update(ctx, replaced(now, u), metav1.UpdateOptions{FieldManager: registry.CommandFieldManager, DryRun: dry})
+			_, err = of.Update(ctx, replaced(now, u), metav1.UpdateOptions{FieldManager: writer, DryRun: dry})
 			return err
 		} else if !apierrors.IsNotFound(err) || w.GetExpect() != config.AnyVersion {
 			return err
 		}
 	}
-	_, err = of.Create(ctx, u, metav1.CreateOptions{FieldManager: registry.CommandFieldManager, DryRun: dry})
+	_, err = of.Create(ctx, u, metav1.CreateOptions{FieldManager: writer, DryRun: dry})
 	return err
 }
 

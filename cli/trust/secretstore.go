@@ -13,12 +13,6 @@ import (
 	"isthmus.dev/isthmus/trust/credential"
 )
 
-// kubernetesSecrets is a command.Platform that writes Secrets with the user's credentials.
-type kubernetesSecrets interface {
-	PutTLSSecret(context.Context, *mesh.Credential) (replaced bool, err error)
-	DeleteTLSSecret(context.Context, mesh.CredentialName) error
-}
-
 // secretStore changes the secrets of the selected cluster: ordinary Secrets on Kubernetes, the control plane's own elsewhere.
 type secretStore struct {
 	g    *command.Globals
@@ -40,7 +34,7 @@ func (s secretStore) create(ctx context.Context, name string, files credential.F
 	out = &adminpb.Secret{
 		Namespace: c.Name.Namespace, Name: name, Hosts: c.Hosts, NotAfterUnix: c.NotAfter.Unix(), Authorities: len(c.CA) > 0, Fingerprint: credential.Fingerprint(c),
 	}
-	err = s.onKubernetes(ctx, func(ctx context.Context, secrets kubernetesSecrets) (err error) {
+	err = s.onKubernetes(ctx, func(ctx context.Context, secrets command.SecretWriter) (err error) {
 		out.Replaced, err = secrets.PutTLSSecret(ctx, c)
 		return err
 	})
@@ -49,7 +43,7 @@ func (s secretStore) create(ctx context.Context, name string, files credential.F
 
 func (s secretStore) delete(ctx context.Context, name string) error {
 	if s.g.InKubernetes() {
-		return s.onKubernetes(ctx, func(ctx context.Context, secrets kubernetesSecrets) error {
+		return s.onKubernetes(ctx, func(ctx context.Context, secrets command.SecretWriter) error {
 			return secrets.DeleteTLSSecret(ctx, s.name(name))
 		})
 	}
@@ -63,7 +57,7 @@ func (s secretStore) name(name string) mesh.CredentialName {
 	return mesh.CredentialName{Namespace: cmp.Or(s.g.Namespace, mesh.SystemNamespace), Name: name}
 }
 
-func (s secretStore) onKubernetes(ctx context.Context, change func(context.Context, kubernetesSecrets) error) error {
+func (s secretStore) onKubernetes(ctx context.Context, change func(context.Context, command.SecretWriter) error) error {
 	if s.g.Admin != "" || s.g.Cluster != "" {
 		return exit.Usagef("--context and --kubeconfig cannot be combined with --admin or --cluster")
 	}
@@ -71,7 +65,7 @@ func (s secretStore) onKubernetes(ctx context.Context, change func(context.Conte
 	if err != nil {
 		return err
 	}
-	secrets, ok := platform.(kubernetesSecrets)
+	secrets, ok := platform.(command.SecretWriter)
 	if !ok {
 		return errors.New("this program cannot write Kubernetes Secrets; use kubectl")
 	}

@@ -26,6 +26,7 @@ var (
 	_ command.Identifier   = kubelist.Client{}
 	_ command.IstioReader  = kubelist.Client{}
 	_ command.PolicyReader = kubelist.Client{}
+	_ command.SecretWriter = kubelist.Client{}
 )
 
 func main() {

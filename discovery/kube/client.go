@@ -19,9 +19,6 @@ func LogTo(log *slog.Logger) { klog.SetSlogLogger(log) }
 // FieldManager is who has written a field, where several write an object.
 const FieldManager = "isthmus-controlplane"
 
-// CommandFieldManager is who has written a field that a command has changed.
-const CommandFieldManager = "isthmus"
-
 // Client is the control plane's access to one cluster.
 type Client struct {
 	server    *apiserver.Client

@@ -27,7 +27,7 @@ func (c *Client) PutTLSSecret(ctx context.Context, credential *mesh.Credential) 
 	if len(credential.CA) > 0 {
 		secret.Data["ca.crt"] = credential.CA
 	}
-	err = request.Namespace(name.Namespace).Resource("secrets").Param("fieldManager", CommandFieldManager).Body(secret).Do(ctx).Error()
+	err = request.Namespace(name.Namespace).Resource("secrets").Param("fieldManager", writer).Body(secret).Do(ctx).Error()
 	return replaced, c.explainSecret(err, name)
 }
 
