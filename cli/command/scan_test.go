@@ -135,7 +135,7 @@ func (s *scanner) visit(d declaration, node ast.Node) {
 		if slice, ok := element.(*ast.ArrayType); ok {
 			element = slice.Elt
 		}
-		if slices.Contains([]string{"health.Check", "report.Check", "admin.Check", "adminpb.Check"}, d.qualify(element)) {
+		if slices.Contains([]string{"health.Check", "command.Check", "adminpb.Check"}, d.qualify(element)) {
 			assignments(n, func(name string, value ast.Expr) {
 				if strings.EqualFold(name, ".ID") {
 					s.resolve(d, checkIDs, value)

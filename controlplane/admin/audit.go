@@ -25,12 +25,12 @@ type trustServer struct {
 // Audit shows what was done to the trust of the federation. When it is asked to verify the log it also has an item for
 // every run of entries that are missing.
 func (s *trustServer) Audit(_ context.Context, request *adminpb.AuditRequest) (*adminpb.AuditResponse, error) {
+	if s.config.Peers == nil {
+		return nil, status.Error(codes.Unimplemented, "this control plane has no audit log")
+	}
 	log := s.config.Peers.Audit()
 	if request.GetOwn() {
 		log = s.config.Peers.OwnAudit()
-	}
-	if log == nil {
-		return nil, status.Error(codes.Unimplemented, "this control plane has no audit log")
 	}
 	entries := log.Since(request.GetSince())
 	if request.GetVerify() {

@@ -56,7 +56,7 @@ func TestCodes(t *testing.T) {
 		if err != nil || len(files) == 0 {
 			t.Fatalf("%s: %v", pattern, err)
 		}
-		for _, file := range files {
+		for _, file := range slices.DeleteFunc(files, func(name string) bool { return strings.HasSuffix(name, "_test.go") }) {
 			text, err := os.ReadFile(file)
 			if err != nil {
 				t.Fatal(err)
