@@ -117,7 +117,7 @@ var guarantees = []guarantee{
 	{"rejects a key file that has wider permissions", "trust/store.TestModes"},
 	{"belongs to another user", "trust/store.TestKeyOfAnotherUserIsRejected"},
 	{"stores no keys in etcd", "test/e2e.TestWire"},
-	{"only root and the control plane's user can open", "controlplane/admin.TestListen"},
+	{"only root and the control plane's user can open", "internal/netlisten.TestListenReplacesOnlyStaleSockets"},
 	{"no observer or workload certificate opens that port",
 		"controlplane/platform/adminport.TestObserverCertificateDoesNotReachTheAdminAPI"},
 	{"With a read-only credential", "controlplane.TestReadOnlyCredentialChangesNothing"},

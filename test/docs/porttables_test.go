@@ -112,6 +112,7 @@ var portTables = []struct {
 		{"kubernetes.io/ingress.class ingressclass.kubernetes.io/is-default-class", "Ingress, IngressClass", "For `isthmus migrate`: whether Istio serves an Ingress."},
 		{"gateway.istio.io/name-override", "Gateway", "For `isthmus migrate`: the name of the Service with which Istio serves it."},
 		{"helm.toolkit.fluxcd.io/name kustomize.toolkit.fluxcd.io/name argocd.argoproj.io/instance argocd.argoproj.io/tracking-id", "any", "For `isthmus migrate`: the GitOps tool that manages an object."},
+		{"proxy.istio.io/overrides", "Pod", "For `isthmus migrate`: the pod as it was before Istio injected it."},
 	}},
 	{"## Internal labels and annotations\n\nIsthmus, Kubernetes or kubectl manage these. Do not change them.", "Name | On | Purpose", [][3]string{
 		{"sidecar.istio.io/status", "Pod", "Marks an injected pod for Kiali."},
