@@ -20,7 +20,7 @@ jobs:
           persist-credentials: false
       - run: git config --global --add safe.directory '*'
       - name: Require a registry
-        run: ': "${REGISTRY:?set this repository variable, as CONTRIBUTING.md describes}"'
+        run: ': "${REGISTRY:?set this repository variable, as hack/release/README.md describes}"'
       - run: .ci/install bzip2 gh jq xz-utils
       - uses: mamba-org/setup-micromamba@v3
       # Debian's Python is too old.

@@ -86,8 +86,8 @@ def navigation(pages):
 
 
 def main():
-    files = {str(path.relative_to(ROOT))
-             for pattern in ("*.md", "hack/*/README.md", "test/bench/README.md", "docs/**/*") for path in ROOT.glob(pattern) if path.is_file()}
+    patterns = ("*.md", "hack/*/README.md", "test/README.md", "test/bench/README.md", "docs/**/*")
+    files = {str(path.relative_to(ROOT)) for pattern in patterns for path in ROOT.glob(pattern) if path.is_file()}
     pages = {name for name in files if name.endswith(".md")}
     config = (HERE / "mkdocs.yml").read_text() + f"nav: {json.dumps(navigation(pages))}\n"
     tools = install_tools()

@@ -1,5 +1,5 @@
 // Package scenarios runs generated scenarios on the demo, and judges them by the laws of package oracle.
-// CONTRIBUTING.md describes how to run, replay and extend them.
+// test/README.md describes how to run, replay and extend them.
 package scenarios
 
 import (

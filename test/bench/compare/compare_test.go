@@ -51,7 +51,7 @@ func BenchmarkCompare(b *testing.B) {
 		b.Run(one.name, func(b *testing.B) { one.measure(b, selected, &results) })
 	}
 	if len(results) == 0 && !b.Failed() {
-		b.Fatalf("no row matches ROWS=%s; CONTRIBUTING.md lists the rows", selected)
+		b.Fatalf("no row matches ROWS=%s; test/README.md lists the rows", selected)
 	}
 	if err := results.write(os.Stdout); err != nil {
 		b.Fatal(err)
