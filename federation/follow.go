@@ -53,7 +53,8 @@ func (c *Core) checkFollowers() []health.Check {
 		return nil
 	}
 	var strays []string
-	for _, name := range c.plan.Absent(followWithin) {
+	about := c.plan.Absent(followWithin)
+	for _, name := range about {
 		strays = append(strays, string(name)+" (not connected)")
 	}
 	if reports := c.reporter.Reports(); time.Since(current.Issued) > followWithin {
@@ -62,6 +63,7 @@ func (c *Core) checkFollowers() []health.Check {
 			r := reports[m.Name]
 			if r.Report != nil && r.Report.Document != current.Version && time.Since(r.At) > followWithin {
 				strays = append(strays, fmt.Sprintf("%s (has document %s)", m.Name, r.Report.Document))
+				about = append(about, m.Name)
 			}
 		}
 	}
@@ -70,7 +72,7 @@ func (c *Core) checkFollowers() []health.Check {
 	}
 	self, _ := c.membership.Self()
 	return []health.Check{{
-		ID: "followers", Status: health.Warn,
+		ID: "followers", Status: health.Warn, Members: about,
 		Message: "members that do not follow the authority cluster may miss evictions, and cannot renew their CA: " + hint.Several(strays, 10),
 		Hint: fmt.Sprintf("run 'isthmus check' on those clusters; if one has an old address of this cluster, run there: "+
 			"isthmus cluster set-gateway --for %s HOST:PORT", self),

@@ -55,7 +55,7 @@ func TestLinkWritten(t *testing.T) {
 	all := federation(t, "east", "west")
 	linked(t, all[0])
 	all[1].until("the link", func() bool { return len(all[1].trust.Links) == 1 })
-	if check := all[1].check("links"); check != (Check{}) {
+	if check := all[1].check("links"); check.ID != "" {
 		t.Errorf("a member speaks of an endpoint that it does not ask: %+v", check)
 	}
 	if err := all[0].core.Unlink("partner"); err != nil {
@@ -113,7 +113,7 @@ func TestLinkInRotation(t *testing.T) {
 // TestEndpointAlarm: an address that is lost with a restart is an alarm, for links cannot follow a rotation then.
 func TestEndpointAlarm(t *testing.T) {
 	east := federation(t, "east")[0]
-	if check := east.check("bundle-endpoint"); check != (Check{}) {
+	if check := east.check("bundle-endpoint"); check.ID != "" {
 		t.Errorf("nothing is to be published: %+v", check)
 	}
 	at := testport.Reserve(t).String()

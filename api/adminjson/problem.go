@@ -23,27 +23,18 @@ const (
 // mostItems limits a report.
 const mostItems = 100
 
-// advisory lists the checks whose warnings are about hardening, housekeeping or telemetry, or about a state that an operator chose.
-var advisory = strings.Fields(`access-logs admin-permission bridge collector corporate-ca drain dropped etcd-key
-	gateway-exposure host-owners host-reserve member-aliases mesh-clusters private-exports
-	proxy-tags proxy-versions recovery recovery-file recovery-outdated retired-root-key root-issuer sock-diag
-	telemetry telemetry-store`)
-
-// ProblemsOfChecks returns a problem for each check that did not pass, unless another check explains it.
-func ProblemsOfChecks(checks []*adminpb.Check) (out []*adminpb.Problem) {
-	for _, c := range checks {
-		p := &adminpb.Problem{Id: "check/" + c.GetId(), Severity: Warning, Summary: c.GetMessage(), Hint: c.GetHint()}
-		switch status := health.Status(c.GetStatus()); {
-		case status == health.Fail:
-			p.Severity = Critical
-		case status != health.Warn || c.GetCausedBy() != "":
-			continue
-		case slices.Contains(advisory, c.GetId()):
-			p.Severity = Advice
-		}
-		out = append(out, p)
+// ProblemOfCheck returns the problem that a check reports, or nil if it passed or another check explains it.
+func ProblemOfCheck(c health.Check) *adminpb.Problem {
+	p := &adminpb.Problem{Id: "check/" + c.ID, Severity: Warning, Summary: c.Message, Hint: c.Hint}
+	switch {
+	case c.Status == health.Fail:
+		p.Severity = Critical
+	case c.Status != health.Warn || c.CausedBy != "":
+		return nil
+	case health.IsAdvice(c.ID):
+		p.Severity = Advice
 	}
-	return out
+	return p
 }
 
 // ProblemReport is the list in JSON.

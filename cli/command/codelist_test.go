@@ -8,6 +8,7 @@ import (
 	"strings"
 	"testing"
 
+	"isthmus.dev/isthmus/mesh/health"
 	"isthmus.dev/isthmus/mesh/limits"
 	"isthmus.dev/isthmus/test/kit/golden"
 )
@@ -15,7 +16,7 @@ import (
 //go:embed codes.txt
 var list string
 
-// A section of the list is also the name of its page.
+// A section is the name of a list, and of its page.
 type section string
 
 const (
@@ -23,7 +24,9 @@ const (
 	errorCodes section = "errors"
 )
 
-const generated = `<!-- Generated from cli/command/codes.txt by "go test ./cli/command -update". Do not edit. -->` + "\n"
+var sources = map[section]string{checkIDs: "mesh/health/checks.txt", errorCodes: "cli/command/codes.txt"}
+
+const generated = `<!-- Generated from %s by "go test ./cli/command -update". Do not edit. -->` + "\n"
 
 var introductions = map[section]string{
 	checkIDs: "# Checks\n\n`isthmus check` and `isthmus trust verify` print one line for each check that applies, with its ID. " +
@@ -36,15 +39,23 @@ var introductions = map[section]string{
 // entries returns the Markdown of each code in a section.
 func entries(t *testing.T, s section) map[string]string {
 	t.Helper()
-	_, text, _ := strings.Cut(list, "\n["+string(s)+"]\n")
-	text, _, _ = strings.Cut(text, "\n[")
+	const entry = "\n%s\n\n**Fix:** %s\n"
 	all := map[string]string{}
-	for line := range strings.Lines(text) {
+	if s == checkIDs {
+		for _, d := range health.Definitions() {
+			all[d.ID] = fmt.Sprintf(entry, d.Cause, d.Fix)
+		}
+		return all
+	}
+	for line := range strings.Lines(list) {
+		if strings.HasPrefix(line, "#") {
+			continue
+		}
 		cells := strings.Split(strings.TrimSpace(line), " | ")
 		if len(cells) != 3 || slices.Contains(cells, "") || all[cells[0]] != "" {
 			t.Fatalf("codes.txt has %q, want CODE | cause | fix, once for each code", line)
 		}
-		all[cells[0]] = fmt.Sprintf("\n%s\n\n**Fix:** %s\n", cells[1], cells[2])
+		all[cells[0]] = fmt.Sprintf(entry, cells[1], cells[2])
 	}
 	return all
 }
@@ -55,12 +66,12 @@ func TestListMatchesTheSource(t *testing.T) {
 		listed := entries(t, s)
 		for code, place := range found[s] {
 			if listed[code] == "" {
-				t.Errorf("%s: %q has no entry; add it to [%s] in cli/command/codes.txt", place, code, s)
+				t.Errorf("%s: %q has no entry; add it to %s", place, code, sources[s])
 			}
 		}
 		for code := range listed {
 			if found[s][code] == "" {
-				t.Errorf("codes.txt lists %q in [%s], but no code reports it", code, s)
+				t.Errorf("%s lists %q, but no code reports it", sources[s], code)
 			}
 		}
 	}
@@ -80,7 +91,7 @@ func TestPagesAreCurrent(t *testing.T) {
 				}
 			}
 		}
-		page := []byte(generated + introduction)
+		page := []byte(fmt.Sprintf(generated, sources[s]) + introduction)
 		for _, code := range slices.Sorted(maps.Keys(all)) {
 			page = fmt.Appendf(page, "\n## %s\n%s", code, all[code])
 		}

@@ -98,7 +98,7 @@ func check(c *cobra.Command, g *command.Globals, open command.Opener, canary, st
 			list, covered = response.GetProblems(), len(doc.Checks)
 		}
 		if err == nil && trials {
-			doc.Checks = append(doc.Checks, checkPeerGateways(ctx, cp, doc.Checks)...)
+			doc.Checks = append(doc.Checks, checkPeerGateways(ctx, cp, response)...)
 		}
 		return err
 	})

@@ -55,3 +55,27 @@ func TestCheckPreUsesValues(t *testing.T) {
 		t.Errorf("--set without --pre: exit %d, %s", code, errs)
 	}
 }
+
+func TestFailedHandshakeWithLostMemberIsAConsequence(t *testing.T) {
+	for _, tt := range []struct {
+		why, peers, listed string
+		consequence        bool
+	}{
+		{"west is lost", "warn", "cluster/west", true},
+		{"only another member is lost", "warn", "cluster/north", false},
+		{"west is back", "ok", "cluster/west", false},
+	} {
+		p := &platform{socket: clitest.Serve(t, map[string]any{
+			"Check": &adminpb.CheckResponse{
+				Checks:   []*adminpb.Check{{Id: "peers", Status: tt.peers}},
+				Problems: &adminpb.ProblemList{Items: []*adminpb.Problem{{Id: tt.listed, Severity: "warning"}}},
+			},
+			"Status":      &adminpb.StatusResponse{Federation: "mesh.example.com"},
+			"VerifyTrust": &adminpb.VerifyTrustResponse{Pairs: []*adminpb.TrustPair{{To: "west", Error: "timeout"}}},
+		})}
+		out, errs, _ := p.in(t, "check", "--context", "east", "-o", "json")
+		if got := strings.Contains(out, "causedBy"); got != tt.consequence {
+			t.Errorf("%s: peer-gateways is a consequence: %v, want %v\n%s%s", tt.why, got, tt.consequence, out, errs)
+		}
+	}
+}

@@ -11,6 +11,7 @@ import (
 	"isthmus.dev/isthmus/cli/command"
 	"isthmus.dev/isthmus/internal/hint"
 	"isthmus.dev/isthmus/internal/terminal"
+	"isthmus.dev/isthmus/mesh/health"
 )
 
 // problemsDoc is the part of check's JSON that has the fields of [adminjson.ProblemReport].
@@ -25,10 +26,14 @@ type problemsDoc struct {
 
 // problemsOf adds the checks that the list does not cover.
 func problemsOf(list *adminpb.ProblemList, more []command.Check) *problemsDoc {
-	checks := terminal.Map(more, func(c command.Check) *adminpb.Check {
-		return &adminpb.Check{Id: c.ID, Status: string(c.Status), Message: c.Message, Hint: c.Hint, CausedBy: c.CausedBy}
-	})
-	r := adminjson.ProblemReportOf(&adminpb.ProblemList{Items: slices.Concat(list.GetItems(), adminjson.ProblemsOfChecks(checks)), Stale: list.GetStale()})
+	items := slices.Clone(list.GetItems())
+	for _, c := range more {
+		check := health.Check{ID: c.ID, Status: c.Status, Message: c.Message, Hint: c.Hint, CausedBy: c.CausedBy}
+		if p := adminjson.ProblemOfCheck(check); p != nil {
+			items = append(items, p)
+		}
+	}
+	r := adminjson.ProblemReportOf(&adminpb.ProblemList{Items: items, Stale: list.GetStale()})
 	return &problemsDoc{r.Health, r.Verdict, r.Current, r.Items, r.Rest, r.Advice}
 }
 

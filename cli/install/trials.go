@@ -68,7 +68,7 @@ func checkWorkloads(ctx context.Context, platform command.Platform, documents []
 
 // checkPeerGateways has the control plane make a TLS handshake through every gateway address of every other member. A failure is
 // only a warning, because this cluster works without its peers.
-func checkPeerGateways(ctx context.Context, cp command.Client, others []command.Check) []command.Check {
+func checkPeerGateways(ctx context.Context, cp command.Client, others *adminpb.CheckResponse) []command.Check {
 	if status, err := cp.Federation.Status(ctx, &adminpb.StatusRequest{}); err == nil && status.GetFederation() == "" {
 		return nil
 	}
@@ -79,11 +79,11 @@ func checkPeerGateways(ctx context.Context, cp command.Client, others []command.
 		return []command.Check{check}
 	}
 	var failures []string
-	lost, explained := lostMembers(others), true
+	explained := true
 	for _, pair := range response.GetPairs() {
 		if pair.GetError() != "" {
 			failures = append(failures, pair.GetError())
-			explained = explained && slices.Contains(lost, pair.GetTo())
+			explained = explained && reportedAsLost(others, pair.GetTo())
 		}
 	}
 	switch total := len(response.GetPairs()); {
@@ -101,15 +101,13 @@ func checkPeerGateways(ctx context.Context, cp command.Client, others []command.
 	return []command.Check{check}
 }
 
-// lostMembers returns the members that the check "peers" reports as unreachable.
-func lostMembers(checks []command.Check) []string {
-	for _, c := range checks {
-		if names, found := strings.CutPrefix(c.Message, "cannot reach "); found && c.ID == "peers" {
-			names, _, _ = strings.Cut(names, ";")
-			return strings.Split(names, ", ")
-		}
+// reportedAsLost reports whether the check "peers" warns, and a member has its own entry in the list of problems.
+func reportedAsLost(r *adminpb.CheckResponse, member string) bool {
+	warns := func(c *adminpb.Check) bool {
+		return c.GetId() == "peers" && health.Status(c.GetStatus()) == health.Warn
 	}
-	return nil
+	listed := func(p *adminpb.Problem) bool { return p.GetId() == "cluster/"+member }
+	return slices.ContainsFunc(r.GetChecks(), warns) && slices.ContainsFunc(r.GetProblems().GetItems(), listed)
 }
 
 func reported(checks []health.Check) []command.Check {

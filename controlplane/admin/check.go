@@ -7,11 +7,10 @@ import (
 	"slices"
 	"time"
 
-	"google.golang.org/protobuf/proto"
-
 	"isthmus.dev/isthmus/api/adminpb"
 	"isthmus.dev/isthmus/api/rpc/adminrpc"
 	"isthmus.dev/isthmus/config"
+	"isthmus.dev/isthmus/controlplane/checks"
 	"isthmus.dev/isthmus/controlplane/proxies"
 	"isthmus.dev/isthmus/controlplane/telemetry"
 	"isthmus.dev/isthmus/controlplane/world"
@@ -35,29 +34,29 @@ func (s *meshServer) Check(ctx context.Context, request *adminpb.CheckRequest) (
 		// A gateway's entry is in the registry alone; where that cannot be read, the state knows the workloads.
 		proxies = withAbsent(snapshot, s.config.Proxies.Proxies())
 		out = append(out, checkProxies(expectedProxies(snapshot, slow.proxies), proxies))
-		out = append(out, checkRejected(snapshot)...)
-		out = append(out, checkVersions(version.String(), s.config.Proxies.Proxies())...)
+		out = append(out, checks.Rejected(snapshot)...)
+		out = append(out, checks.Versions(version.String(), s.config.Proxies.Proxies())...)
 	}
 	var calls telemetry.Window
 	if s.config.Proxies != nil && s.config.Telemetry.Traffic != nil && snapshot.Trust != nil {
 		now := time.Now()
 		out = append(out, checkTraffic(s.config.Proxies.Proxies(), now, s.config.Telemetry.Traffic.Window(now, 0).Heard[snapshot.Trust.Self]))
-		calls = s.config.Telemetry.Traffic.Window(now, callsWindow)
-		out = slices.Concat(out, checkCalls(calls), checkGatewayPods(calls), checkDenials(s.config.Telemetry.Traffic.Window(now, usualWindow)))
+		calls = s.config.Telemetry.Traffic.Window(now, checks.CallsWindow)
+		out = slices.Concat(out, checks.Calls(calls), checks.GatewayPods(calls), checks.Denials(s.config.Telemetry.Traffic.Window(now, usualWindow)))
 	}
-	response := &adminpb.CheckResponse{Checks: adminrpc.Checks(out)}
+	own := len(out)
 	for _, c := range slow.others {
-		c = proto.CloneOf(c) // other requests may share it
 		// A platform that knows what the cluster waits for replaces the general check.
-		if i := slices.IndexFunc(out, func(own health.Check) bool { return own.ID == c.GetId() }); i >= 0 {
-			response.Checks[i] = c
+		if i := slices.IndexFunc(out[:own], func(general health.Check) bool { return general.ID == c.ID }); i >= 0 {
+			out[i] = c
 		} else {
-			response.Checks = append(response.Checks, c)
+			out = append(out, c)
 		}
 	}
-	markConsequences(response.Checks, snapshot, time.Now(), calls)
+	markConsequences(out, snapshot, time.Now(), calls)
+	response := &adminpb.CheckResponse{Checks: adminrpc.Checks(out)}
 	if request.GetProblems() {
-		response.Problems = s.problems(ctx, &moment{snapshot: snapshot, traffic: s.config.Telemetry.Traffic}, response.Checks, proxies)
+		response.Problems = s.problems(ctx, &moment{snapshot: snapshot, traffic: s.config.Telemetry.Traffic}, out, proxies)
 	}
 	return response, nil
 }
@@ -71,13 +70,13 @@ func (s *meshServer) checkPast(ctx context.Context, request *adminpb.CheckReques
 	if err != nil {
 		return nil, err
 	}
-	checks := adminrpc.Checks([]health.Check{
+	out := []health.Check{
 		checkState(m.snapshot), checkMembership(m.snapshot), s.checkPeers(ctx, m), checkServices(m.snapshot, m.now()), checkProxies(expectedProxies(m.snapshot, 0), standing.GetProxies()),
-	})
-	markConsequences(checks, m.snapshot, m.now(), telemetry.Window{})
-	response := &adminpb.CheckResponse{Checks: checks}
+	}
+	markConsequences(out, m.snapshot, m.now(), telemetry.Window{})
+	response := &adminpb.CheckResponse{Checks: adminrpc.Checks(out)}
 	if request.GetProblems() {
-		response.Problems = s.problems(ctx, m, checks, standing.GetProxies())
+		response.Problems = s.problems(ctx, m, out, standing.GetProxies())
 	}
 	return response, nil
 }

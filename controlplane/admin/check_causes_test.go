@@ -1,15 +1,14 @@
 package admin
 
 import (
-	"strings"
 	"testing"
 	"time"
 
-	"isthmus.dev/isthmus/api/adminpb"
+	"isthmus.dev/isthmus/controlplane/checks"
 	"isthmus.dev/isthmus/controlplane/telemetry"
 	"isthmus.dev/isthmus/controlplane/world"
 	"isthmus.dev/isthmus/mesh"
-	"isthmus.dev/isthmus/mesh/denial"
+	"isthmus.dev/isthmus/mesh/health"
 	"isthmus.dev/isthmus/mesh/traffic"
 )
 
@@ -18,16 +17,16 @@ func TestOnlyWarningsAboutLostMembersAreConsequences(t *testing.T) {
 	north := mesh.SetRemote{Cluster: "north", Catalogue: &mesh.Catalogue{Cluster: "north", Reachable: true}}
 	snapshot, now := world.Folded{}.Apply(mesh.SetTrust{Trust: trust}, north).Snapshot(), time.Unix(1_800_000_000, 0)
 	for _, tt := range []struct {
-		id, message string
-		failingIn   []mesh.ClusterName
-		want        string
+		id                 string
+		members, failingIn []mesh.ClusterName
+		want               string
 	}{
-		{"streams", `no stream from cluster "west": timeout`, nil, "peers"},
-		{"streams", `no stream from cluster "west": timeout; 2 findings in the catalogue of cluster "north"`, nil, ""},
-		{"freshness", `stale data from cluster "north": metrics`, nil, ""},
-		{"document", `cluster "west": invalid signature`, nil, ""},
-		{"calls", "", []mesh.ClusterName{"west"}, "peers"},
-		{"calls", "", []mesh.ClusterName{"west", "north"}, ""},
+		{"streams", []mesh.ClusterName{"west"}, nil, "peers"},
+		{"streams", []mesh.ClusterName{"west", "north"}, nil, ""},
+		{"freshness", []mesh.ClusterName{"north"}, nil, ""},
+		{"document", []mesh.ClusterName{"west"}, nil, ""},
+		{"calls", nil, []mesh.ClusterName{"west"}, "peers"},
+		{"calls", nil, []mesh.ClusterName{"west", "north"}, ""},
 	} {
 		store := telemetry.New(func() mesh.ClusterName { return "east" })
 		for _, in := range tt.failingIn {
@@ -35,23 +34,9 @@ func TestOnlyWarningsAboutLostMembersAreConsequences(t *testing.T) {
 				Destination: traffic.Party{Cluster: in}, Service: "web.shop.svc.clusterset.local", Protocol: mesh.HTTP, Code: 503, Flags: "UF",
 			}, traffic.Counts{Requests: 10})
 		}
-		check := &adminpb.Check{Id: tt.id, Status: "warn", Message: tt.message}
-		if markConsequences([]*adminpb.Check{check}, snapshot, now, store.Window(now, callsWindow)); check.GetCausedBy() != tt.want {
-			t.Errorf("%+v: caused by %q", tt, check.GetCausedBy())
-		}
-	}
-}
-
-func TestCheckWarnsIfNearlyAllCallsAreDenied(t *testing.T) {
-	for denied, warns := range map[uint64]bool{100: true, 50: false} {
-		store, now := telemetry.New(func() mesh.ClusterName { return "east" }), time.Unix(1_800_000_000, 0)
-		series := traffic.Series{Reporter: traffic.Destination, Service: "web.shop.svc.cluster.local", Protocol: mesh.HTTP, Code: 403}
-		store.Add(now, "east", series, traffic.Counts{Requests: 100})
-		series.Denial.Reason = denial.Authorization
-		store.Add(now, "east", series, traffic.Counts{Denied: denied})
-		got := checkDenials(store.Window(now.Add(30*time.Second), usualWindow))
-		if warns != (len(got) == 1 && strings.Contains(got[0].Message, "shop/web")) {
-			t.Errorf("%d of 100 requests denied: got %v, want a warning: %v", denied, got, warns)
+		all := []health.Check{{ID: tt.id, Status: health.Warn, Members: tt.members}}
+		if markConsequences(all, snapshot, now, store.Window(now, checks.CallsWindow)); all[0].CausedBy != tt.want {
+			t.Errorf("%+v: caused by %q", tt, all[0].CausedBy)
 		}
 	}
 }

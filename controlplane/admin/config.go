@@ -20,6 +20,7 @@ import (
 	"isthmus.dev/isthmus/federation/audit"
 	"isthmus.dev/isthmus/federation/streams"
 	"isthmus.dev/isthmus/mesh"
+	"isthmus.dev/isthmus/mesh/health"
 )
 
 // Federation founds, joins and shows a federation, and answers for this control plane.
@@ -111,7 +112,7 @@ type Config struct {
 	Peers     Peers
 	Telemetry Telemetry
 	// Checks follow the server's own, which cover the registry, the state, the peers and the proxies.
-	Checks func(context.Context) []*adminpb.Check
+	Checks func(context.Context) []health.Check
 
 	// These implement a gRPC service each.
 	Federation Federation

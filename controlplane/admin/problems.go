@@ -19,7 +19,7 @@ const recentFor = 15 * time.Second
 type slowChecks struct {
 	registry health.Check
 	proxies  int
-	others   []*adminpb.Check
+	others   []health.Check
 }
 
 // recentChecks holds the last slowChecks for all clients that poll.
@@ -48,7 +48,7 @@ func (s *meshServer) slowChecks(ctx context.Context, recent bool) (out slowCheck
 }
 
 // problems returns the list of problems at a moment, given its checks and proxies.
-func (s *meshServer) problems(ctx context.Context, m *moment, checks []*adminpb.Check, proxies []*adminpb.Proxy) *adminpb.ProblemList {
+func (s *meshServer) problems(ctx context.Context, m *moment, checks []health.Check, proxies []*adminpb.Proxy) *adminpb.ProblemList {
 	apart := s.look(ctx, m)
 	in := problems.Input{Now: m.now(), Snapshot: m.snapshot, Checks: checks, Proxies: proxies, Unready: unready(m.snapshot, m.now())}
 	in.Lost, _ = s.lostMembers(ctx, m) // the check "peers" reports the error

@@ -147,6 +147,7 @@ func checkExports(e catalog.Exports) health.Check {
 // checkStreams is about the catalogue streams: which are down, and what of the others' catalogues is not used.
 func checkStreams(peers []members.Contact) health.Check {
 	var down, unreachable, leftOut []string
+	var about []mesh.ClusterName
 	for _, peer := range peers {
 		if !peer.Responds() {
 			down = append(down, fmt.Sprintf("no stream from cluster %q: %s", peer.Cluster, peer.LastError))
@@ -158,8 +159,11 @@ func checkStreams(peers []members.Contact) health.Check {
 			first := Gravest(peer.Findings)
 			leftOut = append(leftOut, fmt.Sprintf("%d findings in the catalogue of cluster %q, the first: %s: %s", n, peer.Cluster, first.Object, first.Message))
 		}
+		if !peer.Responds() || peer.Unreachable || len(peer.Findings) > 0 {
+			about = append(about, peer.Cluster)
+		}
 	}
-	check := health.Check{ID: "streams", Status: health.OK, Message: "every member's catalogue stream is up"}
+	check := health.Check{ID: "streams", Status: health.OK, Members: about, Message: "every member's catalogue stream is up"}
 	if slices.ContainsFunc(peers, func(p members.Contact) bool { return !p.Monitored() }) {
 		check.Message = "every catalogue stream that this cluster needs is up"
 	}
@@ -205,6 +209,7 @@ const CatalogueQuiet = time.Minute
 
 // checkFresh is about how old what is known of members is, by this cluster's clock. What was never heard is told by other checks.
 func checkFresh(peers []members.Contact, told map[mesh.ClusterName]stream.Status, now time.Time) health.Check {
+	check := health.Check{ID: "freshness", Status: health.OK, Message: "data from every member is current"}
 	var wrong []string
 	for _, p := range peers {
 		var old []string
@@ -223,9 +228,9 @@ func checkFresh(peers []members.Contact, told map[mesh.ClusterName]stream.Status
 		}
 		if len(old) > 0 {
 			wrong = append(wrong, fmt.Sprintf("cluster %q: %s", p.Cluster, strings.Join(old, ", ")))
+			check.Members = append(check.Members, p.Cluster)
 		}
 	}
-	check := health.Check{ID: "freshness", Status: health.OK, Message: "data from every member is current"}
 	if len(wrong) > 0 {
 		check.Status, check.Message = health.Warn, "stale data from "+strings.Join(wrong, "; ")
 		check.Hint = "the last known data stays in use; check that the cluster's control plane is running and reachable: isthmus cluster list, isthmus trust verify"

@@ -45,13 +45,15 @@ func checkOneWay(w hubrelay.OneWay) (out []health.Check) {
 // withLag adds the connected members whose federation document keeps differing to the check of documents.
 func withLag(check health.Check, held streams.DocumentVersion, peers []members.Contact, now time.Time) health.Check {
 	var differ []string
+	var about []mesh.ClusterName
 	for _, p := range peers {
 		if p.Document != held && !p.Differs.IsZero() && now.Sub(p.Differs) > documentLag {
 			differ = append(differ, fmt.Sprintf("%s has %d.%d", p.Cluster, p.Document.Term, p.Document.Seq))
+			about = append(about, p.Cluster)
 		}
 	}
 	if len(differ) > 0 && check.Status == health.OK {
-		check.Status, check.Hint = health.Warn, "run 'isthmus check' on the cluster with the older document"
+		check.Status, check.Members, check.Hint = health.Warn, about, "run 'isthmus check' on the cluster with the older document"
 		check.Message = fmt.Sprintf("this cluster has federation document %d.%d, but %s", held.Term, held.Seq, hint.Several(differ, 5))
 	}
 	return check

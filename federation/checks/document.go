@@ -58,7 +58,8 @@ func (r *Refusals) check(held streams.DocumentVersion) health.Check {
 		check.Message = "none"
 	}
 	var said []string
-	for _, from := range slices.Sorted(maps.Keys(r.by)) {
+	check.Members = slices.Sorted(maps.Keys(r.by))
+	for _, from := range check.Members {
 		err := r.by[from]
 		said = append(said, fmt.Sprintf("cluster %q: %v", from, err))
 		switch {

@@ -1,7 +1,10 @@
-// Package health defines the result of one check of `isthmus check`, whichever component makes it.
+// Package health defines the checks of `isthmus check` and their results, whichever component makes them.
 package health
 
-import "isthmus.dev/isthmus/internal/hint"
+import (
+	"isthmus.dev/isthmus/internal/hint"
+	"isthmus.dev/isthmus/mesh"
+)
 
 // Status is the outcome of a check.
 type Status string
@@ -15,9 +18,13 @@ const (
 
 // Check is one fact that an operator should know, and what to do about it.
 type Check struct {
-	ID            string
+	ID            string // has a [Definition]
 	Status        Status
 	Message, Hint string
+	// Members are the other members that a warning is about. If all of them are unreachable, it is no problem of its own.
+	Members []mesh.ClusterName
+	// CausedBy is the ID of the check whose warning fully explains this one.
+	CausedBy string
 }
 
 // Unless returns a passing check with the given message if err is nil. Otherwise the check has the given status, and err's message and hint.

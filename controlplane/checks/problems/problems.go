@@ -38,7 +38,7 @@ type Traffic interface {
 type Input struct {
 	Now      time.Time
 	Snapshot *world.Snapshot
-	Checks   []*adminpb.Check
+	Checks   []health.Check
 	// Lost are the members that the check "peers" names, and Unready the services that the check "services" does.
 	Lost    []*adminpb.Cluster
 	Unready []*adminpb.Service
@@ -71,12 +71,16 @@ func (l *List) Of(in Input) *adminpb.ProblemList {
 			out.Items = append(out.Items, p)
 		}
 	}
-	for _, p := range adminjson.ProblemsOfChecks(in.Checks) {
+	for _, c := range in.Checks {
+		p := adminjson.ProblemOfCheck(c)
+		if p == nil {
+			continue
+		}
 		out.Stale = out.GetStale() || p.GetId() == "check/counts" || !in.Snapshot.Ready
 		if p.GetId() == "check/secrets" {
 			markExpired(p, &in)
 		}
-		if refine(p, out.GetItems(), in.Proxies) && !onlyOfLost(p, in.Snapshot.Trust, clusters) {
+		if refine(p, out.GetItems(), in.Proxies) && !onlyOfLost(c, in.Snapshot.Trust, clusters) {
 			out.Items = append(out.Items, p)
 		}
 	}
@@ -255,23 +259,17 @@ func markExpired(p *adminpb.Problem, in *Input) {
 	}
 }
 
-// ofMembers lists the checks that name other members, and warn of one that is unreachable.
-var ofMembers = []string{"check/catalogues", "check/document", "check/followers", "check/freshness", "check/streams"}
-
-// onlyOfLost reports whether such a warning names no members except those that have entries of their own.
-func onlyOfLost(p *adminpb.Problem, trust *mesh.Trust, clusters map[string]*adminpb.Problem) (lost bool) {
-	if p.GetSeverity() != adminjson.Warning || !slices.Contains(ofMembers, p.GetId()) {
-		return false
-	}
-	for word := range strings.FieldsFuncSeq(p.GetSummary(), func(r rune) bool { return strings.ContainsRune(` ",:;()`, r) }) {
-		if isMember(trust, word) && mesh.ClusterName(word) != trust.Self {
-			if clusters[word] == nil {
+// onlyOfLost reports whether a warning is about no members except those that have entries of their own.
+func onlyOfLost(c health.Check, trust *mesh.Trust, clusters map[string]*adminpb.Problem) (lost bool) {
+	for _, name := range c.Members {
+		if isMember(trust, string(name)) && name != trust.Self {
+			if clusters[string(name)] == nil {
 				return false
 			}
 			lost = true
 		}
 	}
-	return lost
+	return lost && c.Status == health.Warn
 }
 
 // refine reports whether a check's entry adds anything to the list. Proxies that are only taking an update are advice.

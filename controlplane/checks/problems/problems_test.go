@@ -16,6 +16,7 @@ import (
 	"isthmus.dev/isthmus/federation/observe"
 	"isthmus.dev/isthmus/mesh"
 	"isthmus.dev/isthmus/mesh/denial"
+	"isthmus.dev/isthmus/mesh/health"
 	"isthmus.dev/isthmus/mesh/traffic"
 )
 
@@ -157,8 +158,8 @@ func TestLostClusterIsOneProblemUntilItsErrorsExpire(t *testing.T) {
 		flows, names = append(flows, calls("a", fmt.Sprint("s", i), "west", 503, "UF", 5)), fmt.Sprint(names, " s", i)
 	}
 	b.Lost = []*adminpb.Cluster{{Name: "west", State: "dead"}}
-	b.Checks = []*adminpb.Check{{Id: "peers", Status: "warn"}, {Id: "streams", Status: "warn", CausedBy: "peers"},
-		{Id: "followers", Status: "warn", Message: "members: west (not connected)"}}
+	b.Checks = []health.Check{{ID: "peers", Status: "warn"}, {ID: "streams", Status: "warn", CausedBy: "peers"},
+		{ID: "followers", Status: "warn", Members: []mesh.ClusterName{"west"}}}
 	b.Snapshot.Trust = &mesh.Trust{Self: "east", Members: []mesh.Member{{Name: "east"}, {Name: "west"}}}
 	b.want(t, "warning cluster/west")
 	b.pass(time.Minute, flows...)
@@ -168,6 +169,31 @@ func TestLostClusterIsOneProblemUntilItsErrorsExpire(t *testing.T) {
 	b.want(t, "warning cluster/west"+names)
 	b.pass(time.Minute)
 	b.want(t)
+}
+
+func TestWarningIsHiddenOnlyIfAllItsMembersAreLost(t *testing.T) {
+	for _, tt := range []struct {
+		why    string
+		check  health.Check
+		listed string // its severity
+	}{
+		{"west has its own entry", health.Check{Status: health.Warn, Members: []mesh.ClusterName{"west"}}, ""},
+		{"north is reachable", health.Check{Status: health.Warn, Members: []mesh.ClusterName{"west", "north"}}, "warning"},
+		{"the message decides nothing", health.Check{Status: health.Warn, Message: `cluster "west"`}, "warning"},
+		{"a failure is always listed", health.Check{Status: health.Fail, Members: []mesh.ClusterName{"west"}}, "critical"},
+	} {
+		t.Run(tt.why, func(t *testing.T) {
+			b := newBed()
+			tt.check.ID = "document"
+			b.Lost, b.Checks = []*adminpb.Cluster{{Name: "west", State: "dead"}}, []health.Check{tt.check}
+			b.Snapshot.Trust = &mesh.Trust{Self: "east", Members: []mesh.Member{{Name: "east"}, {Name: "north"}, {Name: "west"}}}
+			if tt.listed == "" {
+				b.want(t, "warning cluster/west")
+			} else {
+				b.want(t, tt.listed+" check/document", "warning cluster/west")
+			}
+		})
+	}
 }
 
 func TestEvictedClusterIsNotBack(t *testing.T) {
@@ -191,12 +217,12 @@ func TestMemberWhoseGatewayServesCausesNothing(t *testing.T) {
 
 func TestAdviceLeavesTheVerdictGreen(t *testing.T) {
 	b := newBed()
-	b.Checks = []*adminpb.Check{{Id: "recovery-file", Status: "warn"}, {Id: "proxies", Status: "warn"}, {Id: "state", Status: "ok"}}
+	b.Checks = []health.Check{{ID: "recovery-file", Status: "warn"}, {ID: "proxies", Status: "warn"}, {ID: "state", Status: "ok"}}
 	if r := b.report(); r.Health != "well" || len(r.Advice) != 2 {
 		t.Errorf("got %+v", r)
 	}
 	b.Proxies = []*adminpb.Proxy{{Instance: "shop/web-1"}}
-	b.Checks = append(b.Checks, &adminpb.Check{Id: "secrets", Status: "warn"}, &adminpb.Check{Id: "recovery", Status: "fail"})
+	b.Checks = append(b.Checks, health.Check{ID: "secrets", Status: "warn"}, health.Check{ID: "recovery", Status: "fail"})
 	b.want(t, "critical check/recovery", "warning check/proxies", "warning check/secrets")
 }
 
@@ -235,7 +261,7 @@ func TestExpiredGatewayCertificateIsCritical(t *testing.T) {
 	b.Snapshot.Credentials = b.Snapshot.Credentials.With(map[mesh.CredentialName]*mesh.Credential{
 		name: {Name: name, NotAfter: b.Now.Add(time.Second)},
 	})
-	b.Checks = []*adminpb.Check{{Id: "secrets", Status: "warn"}}
+	b.Checks = []health.Check{{ID: "secrets", Status: "warn"}}
 	b.want(t, "warning check/secrets")
 	b.pass(10 * time.Second)
 	b.want(t, "critical check/secrets")

@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"log/slog"
 	"maps"
+	"reflect"
 	"slices"
 	"strings"
 	"sync"
@@ -117,7 +118,7 @@ func (c *Controller) pass(ctx context.Context) {
 		err = membership.Alone()
 	}
 	now := report(d, rows, err)
-	if before := c.status.Swap(now); now != nil && now.Status != health.OK && (before == nil || *before != *now) && ctx.Err() == nil {
+	if before := c.status.Swap(now); now != nil && now.Status != health.OK && !reflect.DeepEqual(before, now) && ctx.Err() == nil {
 		c.Log.Warn("some invitations have no effect", "err", now.Message, "hint", now.Hint)
 	}
 }

@@ -1,4 +1,4 @@
-package admin
+package checks
 
 import (
 	"strings"
@@ -7,6 +7,7 @@ import (
 
 	"isthmus.dev/isthmus/controlplane/telemetry"
 	"isthmus.dev/isthmus/mesh"
+	"isthmus.dev/isthmus/mesh/denial"
 	"isthmus.dev/isthmus/mesh/traffic"
 )
 
@@ -43,9 +44,23 @@ func TestCheckWarnsOfUnansweredCalls(t *testing.T) {
 		at := now.Add(-tt.age - 2*time.Second)
 		store.Add(at, tt.from, tt.series, counts)
 		store.Add(at, tt.from, traffic.Series{Service: host, Protocol: mesh.HTTP, Code: 200}, traffic.Counts{Requests: tt.served})
-		got := checkCalls(store.Window(now, callsWindow))
+		got := Calls(store.Window(now, CallsWindow))
 		if warns := len(got) == 1 && strings.Contains(got[0].Message, host); warns != tt.warns {
 			t.Errorf("%s: got %v, want a warning: %v", tt.reason, got, tt.warns)
+		}
+	}
+}
+
+func TestCheckWarnsIfNearlyAllCallsAreDenied(t *testing.T) {
+	for denied, warns := range map[uint64]bool{100: true, 50: false} {
+		store, now := telemetry.New(func() mesh.ClusterName { return "east" }), time.Unix(1_800_000_000, 0)
+		series := traffic.Series{Reporter: traffic.Destination, Service: "web.shop.svc.cluster.local", Protocol: mesh.HTTP, Code: 403}
+		store.Add(now, "east", series, traffic.Counts{Requests: 100})
+		series.Denial.Reason = denial.Authorization
+		store.Add(now, "east", series, traffic.Counts{Denied: denied})
+		got := Denials(store.Window(now.Add(30*time.Second), time.Minute))
+		if warns != (len(got) == 1 && strings.Contains(got[0].Message, "shop/web")) {
+			t.Errorf("%d of 100 requests denied: got %v, want a warning: %v", denied, got, warns)
 		}
 	}
 }

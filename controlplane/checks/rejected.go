@@ -1,4 +1,4 @@
-package admin
+package checks
 
 import (
 	"slices"
@@ -9,8 +9,8 @@ import (
 	"isthmus.dev/isthmus/mesh/health"
 )
 
-// checkRejected names the objects that proxies have rejected. There is no check if there are none.
-func checkRejected(snapshot *world.Snapshot) []health.Check {
+// Rejected names the objects that proxies have rejected. There is no check if there are none.
+func Rejected(snapshot *world.Snapshot) []health.Check {
 	var objects []string
 	for _, findings := range snapshot.Rejected.All() {
 		for _, f := range *findings {

@@ -1,4 +1,4 @@
-package admin
+package checks
 
 import (
 	"slices"
@@ -14,9 +14,9 @@ import (
 // minUnconnected is low, because clients soon avoid such a pod, and only their probes still try it, every 3 s.
 const minUnconnected = 3
 
-// checkGatewayPods names the exported Services to whose pods this cluster's east-west gateways cannot connect. Readiness does not
+// GatewayPods names the exported Services to whose pods this cluster's east-west gateways cannot connect. Readiness does not
 // show that, because a NetworkPolicy does not apply to the kubelet. There is no check if there are none.
-func checkGatewayPods(w telemetry.Window) []health.Check {
+func GatewayPods(w telemetry.Window) []health.Check {
 	closed, failed := map[stat.Service]uint64{}, map[stat.Service]uint64{}
 	for row := range w.Rows() {
 		if row.From != w.Self || row.Service == "" || row.Reporter != traffic.Passing {
@@ -40,7 +40,7 @@ func checkGatewayPods(w telemetry.Window) []health.Check {
 	slices.Sort(names)
 	return []health.Check{{
 		ID: "gateway-pods", Status: health.Warn,
-		Message: "the east-west gateway cannot connect to pods of " + hint.Several(names, mostUnanswered),
+		Message: "the east-west gateway cannot connect to pods of " + hint.Several(names, mostServices),
 		Hint:    "allow the gateway's pods to reach them in your NetworkPolicies or firewall; see docs/operations/platforms.md#default-deny",
 	}}
 }

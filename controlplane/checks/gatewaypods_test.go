@@ -1,4 +1,4 @@
-package admin
+package checks
 
 import (
 	"strings"
@@ -29,7 +29,7 @@ func TestCheckNamesPodsThatTheGatewayCannotReach(t *testing.T) {
 		store.Add(now.Add(-2*time.Second), "east", series, traffic.Counts{Closed: tt.served})
 		series.Flags = tt.flags
 		store.Add(now.Add(-2*time.Second), "east", series, traffic.Counts{Closed: tt.failed})
-		got := checkGatewayPods(store.Window(now, callsWindow))
+		got := GatewayPods(store.Window(now, CallsWindow))
 		if warns := len(got) == 1 && strings.Contains(got[0].Message, "shop/web"); warns != tt.warns {
 			t.Errorf("%s: got %v, want a warning: %v", tt.reason, got, tt.warns)
 		}

@@ -1,4 +1,4 @@
-package admin
+package checks
 
 import (
 	"fmt"
@@ -15,16 +15,18 @@ import (
 )
 
 const (
-	// callsWindow is short, so that the warning ends soon after the failures.
-	callsWindow = 15 * time.Second
+	// CallsWindow is short, so that the warning ends soon after the failures.
+	CallsWindow = 15 * time.Second
 	// A host is reported from this many unanswered calls, if they are at least a tenth of its calls.
 	minUnanswered = 5
+	// mostServices are named in a message.
+	mostServices = 5
 )
 
-// checkCalls names the hosts whose calls get no response from an application, as this cluster's proxies count them.
+// Calls names the hosts whose calls get no response from an application, as this cluster's proxies count them.
 // Readiness does not show that: an application can hang, and a route can lead only to endpoints that are down.
 // There is no check if there are no such hosts.
-func checkCalls(w telemetry.Window) []health.Check {
+func Calls(w telemetry.Window) []health.Check {
 	type side struct {
 		host     mesh.Host
 		reporter traffic.Reporter
@@ -54,7 +56,7 @@ func checkCalls(w telemetry.Window) []health.Check {
 	slices.Sort(hosts)
 	return []health.Check{{
 		ID: "calls", Status: health.Warn,
-		Message: fmt.Sprintf("in the last %v, calls got no response from %s", callsWindow, hint.Several(slices.Compact(hosts), mostUnanswered)),
+		Message: fmt.Sprintf("in the last %v, calls got no response from %s", CallsWindow, hint.Several(slices.Compact(hosts), mostServices)),
 		Hint:    "'isthmus stat service NAME -n NS --why' shows the cause, and 'isthmus analyze' finds routes that lead to no pod",
 	}}
 }

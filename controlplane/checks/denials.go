@@ -1,4 +1,4 @@
-package admin
+package checks
 
 import (
 	"slices"
@@ -10,9 +10,9 @@ import (
 	"isthmus.dev/isthmus/mesh/traffic"
 )
 
-// checkDenials names the services of this cluster whose proxies deny at least nine calls in ten. Denying some clients is what
+// Denials names the services of this cluster whose proxies deny at least nine calls in ten. Denying some clients is what
 // policies are for, but denying nearly all suggests a mistake. There is no check if there are no such services.
-func checkDenials(w telemetry.Window) []health.Check {
+func Denials(w telemetry.Window) []health.Check {
 	all, denied := map[stat.Service]uint64{}, map[stat.Service]uint64{}
 	for row := range w.Rows() {
 		for _, host := range countedHosts(&row.Series) {
@@ -34,7 +34,7 @@ func checkDenials(w telemetry.Window) []health.Check {
 	slices.Sort(names)
 	return []health.Check{{
 		ID: "denials", Status: health.Warn,
-		Message: "in the last minute, the mesh denied nearly all calls to " + hint.Several(names, mostUnanswered),
+		Message: "in the last minute, the mesh denied nearly all calls to " + hint.Several(names, mostServices),
 		Hint:    "'isthmus stat service' shows the clients, the reasons and the policies",
 	}}
 }

@@ -1,4 +1,4 @@
-package admin
+package checks
 
 import (
 	"fmt"
@@ -8,9 +8,9 @@ import (
 	"isthmus.dev/isthmus/mesh/health"
 )
 
-// checkVersions names the connected proxies that run another release than the control plane. It returns no check if
+// Versions names the connected proxies that run another release than the control plane. It returns no check if
 // there are none. Such proxies are served, but lack the other release's fixes.
-func checkVersions(own string, proxies []*adminpb.Proxy) []health.Check {
+func Versions(own string, proxies []*adminpb.Proxy) []health.Check {
 	var others []string
 	for _, p := range proxies {
 		if p.GetConnected() && p.GetVersion() != "" && p.GetVersion() != own {
