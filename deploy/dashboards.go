@@ -1,6 +1,6 @@
 // Package deploy has what other programs are given to watch a mesh: dashboards for Grafana, alerts for Prometheus.
 //
-//	dashboards.go  what people see, from which grafana/*.json is made: go test ./deploy -run '^TestDashboards$' -update
+//	dashboards.go  what people see, from which grafana/*.json is made: go test -tags integration ./deploy -run '^TestDashboards$' -update
 //	panel.go       how Grafana is told so
 //	tools.go       what each program is to be told, which isthmus observe prints
 //	alerts         rules for Prometheus, written by hand; docs/reference/alerts.md says what each means

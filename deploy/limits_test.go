@@ -1,3 +1,5 @@
+//go:build integration
+
 package deploy
 
 import (
@@ -16,7 +18,7 @@ import (
 
 const (
 	rulesFile     = "alerts/isthmus.yaml"
-	limitsCommand = "Generated from the list of limits: go test ./deploy -run Limits -update"
+	limitsCommand = "Generated from the list of limits: go test -tags integration ./deploy -run Limits -update"
 	limitRule     = `  - alert: %s
     expr: isthmus_limit_status{limit!~"%s"} == %d
     for: %s

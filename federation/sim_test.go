@@ -1,3 +1,5 @@
+//go:build integration
+
 package federation
 
 // The simulation runs a federation of whole Cores in fake time. Documents, streams, gossip, gRPC, TLS and the files are real.

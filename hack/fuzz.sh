@@ -29,20 +29,20 @@ hung() {
 }
 
 module=$(go list -m)
-go list -f '{{.Dir}} {{.ImportPath}}' "$@" >"$work/packages"
+go list -tags integration -f '{{.Dir}} {{.ImportPath}}' "$@" >"$work/packages"
 count=0
 while read -r folder package; do
 	targets=$(cat "$folder"/*_test.go 2>/dev/null | sed -n 's/^func \(Fuzz[A-Za-z0-9_]*\)(.*/\1/p' | sort)
 	[ -n "$targets" ] || continue
 	# Only what is ours is instrumented: go test -fuzz would compile all modules and the standard library anew.
-	go test -c -gcflags="$module/...=-d=libfuzzer" -o "$work/test" "$package"
+	go test -c -tags integration -gcflags="$module/...=-d=libfuzzer" -o "$work/test" "$package"
 	for target in $targets; do
 		# Go replays the corpus first, and counts those runs as inputs.
 		kept=$(find "$corpus/$package/$target" -type f 2>/dev/null | wc -l)
 		if ! fuzz "$target" && ! { hung "$target" && fuzz "$target"; }; then
 			cat "$work/log" >&2
 			echo "fuzz: error: $package $target failed" >&2
-			echo "fuzz: hint: go test -run $target $package reruns the failing input" >&2
+			echo "fuzz: hint: go test -tags integration -run $target $package reruns the failing input" >&2
 			exit 1
 		fi
 		ran=$(sed -n 's/.*execs: \([0-9]*\).*/\1/p' "$work/log" | tail -n 1)

@@ -17,6 +17,7 @@ root=$(pwd -P)
 vetted_since=0.2.0
 strict_since=0.3.0
 plain_since=0.6.0
+tiers=$(cat hack/tiers.txt)
 quick=false
 [ "${1-}" != --quick ] || { quick=true && shift; }
 for path; do
@@ -68,16 +69,16 @@ added "$vetted_since" '*.go' >"$work/vetted"
 xargs -r "$(go env GOROOT)/bin/gofmt" -l <"$work/vetted" | sed 's/$/: not formatted; run make fmt/' >>"$work/findings"
 if ! $quick; then
 	hack/tools.sh staticcheck
-	analyze "$work/vetted" go vet
-	analyze "$work/vetted" "$root/.tools/staticcheck"
+	analyze "$work/vetted" go vet -tags "$tiers"
+	analyze "$work/vetted" "$root/.tools/staticcheck" -tags "$tiers"
 fi
 
 added "$strict_since" '*.go' >"$work/strict"
 hack/tools.sh golangci-lint
 # Cached findings have absolute paths, so clones must not share them.
 export GOLANGCI_LINT_CACHE="$root/.cache/golangci-lint"
-analyze "$work/strict" "$root/.tools/golangci-lint" run --config "$root/.golangci.yml" --path-mode abs --show-stats=false \
-	--output.text.print-issued-lines=false --output.text.colors=false
+analyze "$work/strict" "$root/.tools/golangci-lint" run --config "$root/.golangci.yml" --build-tags "$tiers" --path-mode abs \
+	--show-stats=false --output.text.print-issued-lines=false --output.text.colors=false
 
 added "$plain_since" '*.go' >"$work/plain"
 go run ./hack/ifinit <"$work/plain" >>"$work/findings"

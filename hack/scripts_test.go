@@ -1,3 +1,5 @@
+//go:build integration
+
 // Package hack holds no code; its test runs the scripts of this folder against what goes wrong on other machines.
 package hack
 

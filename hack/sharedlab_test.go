@@ -1,3 +1,5 @@
+//go:build integration
+
 package hack
 
 import (
@@ -18,7 +20,7 @@ func TestStagesWithTheSameShapeShareALab(t *testing.T) {
 	} {
 		// The commands that need root are replaced by ones that print what they would do.
 		cmd := exec.CommandContext(t.Context(), "make", "--silent", "--assume-old=build", "--assume-old=kube-build", c.stage,
-			"LAB_DOWN=echo down", `KUBE_CHECKS=sh -c '[ -n "$$KUBELAB_KEEP" ] && echo kept || echo own; exit `+c.status+`'`)
+			"LAB_DOWN=echo down", `KUBE_TEST=sh -c '[ -n "$$KUBELAB_KEEP" ] && echo kept || echo own; exit `+c.status+`'`)
 		cmd.Dir, cmd.Env = "..", append(os.Environ(), "MAKEFLAGS=", "KUBELAB_KEEP=", "PASSED_STAGE="+c.before, "NEXT_STAGE="+c.next)
 		out, err := cmd.Output()
 		if got := strings.Join(strings.Fields(string(out)), " "); got != c.want || (err == nil) != (c.status == "0") {

@@ -3,7 +3,7 @@
 # Go's build cache makes a second run cheap; a tool is replaced by rename, so two runs at once are harmless.
 set -eu
 root=$(cd "$(dirname "$0")/.." && pwd)
-[ $# -gt 0 ] || set -- buf golangci-lint protoc-gen-go protoc-gen-go-grpc staticcheck
+[ $# -gt 0 ] || set -- buf golangci-lint gotestsum protoc-gen-go protoc-gen-go-grpc staticcheck
 mkdir -p "$root/.tools"
 
 fetch_buf() {
@@ -35,6 +35,7 @@ for tool in "$@"; do
 	golangci-lint) fetch_golangci_lint; continue ;;
 	protoc-gen-go) package=google.golang.org/protobuf/cmd/protoc-gen-go ;;
 	protoc-gen-go-grpc) package=google.golang.org/grpc/cmd/protoc-gen-go-grpc ;;
+	gotestsum) package=gotest.tools/gotestsum ;;
 	staticcheck) package=honnef.co/go/tools/cmd/staticcheck ;;
 	*) echo "tools: error: unknown tool $tool" >&2 && exit 64 ;;
 	esac

@@ -1,7 +1,7 @@
 // Package bugreport implements `isthmus bug-report`, which writes one archive of versions, checks, logs and configuration.
 //
 // Each source names what it collects, and none reads a Secret, a data directory, an enrollment or a credential file.
-// Everything stays in memory until package redact has processed it. A source that fails leaves a line in errors.txt.
+// Everything stays in memory until a Redactor has processed it. A source that fails leaves a line in errors.txt.
 package bugreport
 
 import (

@@ -93,7 +93,7 @@ type Plan struct {
 	Namespaces  []*Namespace   `json:"namespaces"`
 	Warnings    []mesh.Finding `json:"warnings"`
 	Differences []string       `json:"differences"`
-	// DifferenceIDs name the rows of package istiodiff that match, whatever their effect.
+	// DifferenceIDs name the rows of differences.yaml that match, whatever their effect.
 	DifferenceIDs []string `json:"differenceIDs"`
 	// Skipped names the workloads that stay without a sidecar when their namespace moves.
 	Skipped []string `json:"skipped,omitempty"`

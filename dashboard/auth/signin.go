@@ -19,7 +19,7 @@ import (
 
 // This file authenticates the users of a shared dashboard, and finds their permissions.
 //
-// A browser signs in by OIDC or with a Kubernetes token. As in package door, its session consists of an HttpOnly cookie
+// A browser signs in by OIDC or with a Kubernetes token. As with a Door, its session consists of an HttpOnly cookie
 // and a secret that the page sends in a header, and neither works alone. API clients send their token as a bearer token.
 // Tokens are verified and then discarded, so the dashboard holds no user's credential.
 

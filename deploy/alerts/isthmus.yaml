@@ -251,7 +251,7 @@ groups:
 
 - name: isthmus-limits
   rules:
-  # Generated from the list of limits: go test ./deploy -run Limits -update
+  # Generated from the list of limits: go test -tags integration ./deploy -run Limits -update
   - alert: IsthmusLimitNear
     expr: isthmus_limit_status{limit!~"root-ca|intermediate-ca|corporate-chain|root-key-store|proxy-certificate"} == 1
     for: 5m

@@ -2,7 +2,7 @@
 // warnings of `isthmus check`, of the isthmus_limit_* metrics, of the alert rules and of the manual's table.
 //
 // To add a limit, add it to the list, return a [Reading] from the part that knows its value, and run
-// go test ./deploy -run Limits -update.
+// go test -tags integration ./deploy -run Limits -update.
 package limits
 
 import (

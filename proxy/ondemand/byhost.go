@@ -17,7 +17,7 @@ import (
 
 // With routeByHost, a connection without a listener goes to that of the host which it names. The requests of one connection can
 // name several, so HTTP first passes Envoy's splitter, and returns with one connection for each Host. On most ports, Envoy
-// splits without the agent's help, and sends it only the names that can be hosts (package inspect).
+// splits without the agent's help, and sends it only the names that can be hosts (InspectStep).
 // See docs/design/xds.md#routing-by-host.
 
 const (

@@ -15,7 +15,7 @@ import (
 	"isthmus.dev/isthmus/xds/hostload"
 )
 
-// inBothFamilies adds the IPv6 form of its addresses to a listener at a virtual IP, and to the copies of package inspect. Many
+// inBothFamilies adds the IPv6 form of its addresses to a listener at a virtual IP, and to the copies of InspectStep. Many
 // of those exist only in the agent, and the others are shared with sidecars that reject IPv6.
 func inBothFamilies(_ *rewrite.Call, r xds.Resource) xds.Resource {
 	if !ipstack.Virtual4.Contains(listenerAddress(r.Name).Addr()) && !strings.HasPrefix(r.Name, hostload.Routes+"_") {

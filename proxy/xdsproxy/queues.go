@@ -16,7 +16,7 @@ import (
 	"isthmus.dev/isthmus/xds/xdsname"
 )
 
-// shortenQueues applies the limits of package flowcontrol that the control plane cannot. Envoy closes all connections of a
+// shortenQueues applies the limits of package tuning that the control plane cannot. Envoy closes all connections of a
 // listener whose limit changes, so those that tunnel to other clusters must keep theirs under any control plane. An Envoy
 // cluster's socket options replace the bootstrap's, so they must repeat its packet mark.
 func shortenQueues(marked bool) steps {

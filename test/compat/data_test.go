@@ -1,3 +1,5 @@
+//go:build integration
+
 // Package compat checks that data written by every release opens whole. record.sh writes the fixtures.
 package compat
 

@@ -29,7 +29,7 @@ func tee[M any](c net.Conn) io.Writer {
 }
 END
 go build -ldflags "-w -X isthmus.dev/isthmus/internal/version.version=$release" -o bin/ ./cmd/isthmus-controlplane
-go test ./test/replicas -count=1 -run '^TestReplicasActAsOneControlPlane$'
+go test ./test/replicas -tags e2e -count=1 -run '^TestReplicasActAsOneControlPlane$'
 
 longest=$(du -sb "$work"/streams/* | sort -n | tail -n 1 | cut -f2)
 cp "$root/$package/compat_test.go" $package/

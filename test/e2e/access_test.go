@@ -1,3 +1,5 @@
+//go:build e2e
+
 package e2e
 
 import (
@@ -17,11 +19,6 @@ func TestWhoMayCall(t *testing.T) {
 	t.Run("a server that speaks first", func(t *testing.T) { speaksFirst(t, d) })
 	t.Run("clear text", func(t *testing.T) { clearText(t, d) })
 	t.Run("nobody", func(t *testing.T) { closedToAll(t, d) })
-}
-
-// security writes an object of security.istio.io in a namespace.
-func security(kind, namespace, name, spec string) string {
-	return fmt.Sprintf("---\napiVersion: security.istio.io/v1\nkind: %s\nmetadata: {name: %s, namespace: %s}\nspec: %s\n", kind, name, namespace, spec)
 }
 
 // attempt is one call, and what becomes of it.

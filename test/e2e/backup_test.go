@@ -1,4 +1,4 @@
-//go:build long || !tier
+//go:build long
 
 package e2e
 

@@ -1,4 +1,4 @@
-//go:build long || !tier
+//go:build long
 
 package e2e
 
@@ -39,36 +39,8 @@ spec:
     - {destination: {host: reviews.shop.svc.clusterset.local, subset: north}, weight: 50}
 `
 
-// sums are what was counted of the calls for a service.
-type sums struct{ requests, errors, attempts, received, lost int }
-
-func (s sums) plus(o sums) sums {
-	return sums{s.requests + o.requests, s.errors + o.errors, s.attempts + o.attempts, s.received + o.received, s.lost + o.lost}
-}
-
 func (s sums) minus(o sums) sums {
 	return sums{s.requests - o.requests, s.errors - o.errors, s.attempts - o.attempts, s.received - o.received, s.lost - o.lost}
-}
-
-// seen is what `isthmus edges` of a cluster says of the calls that it makes itself, by service.
-func (d *demo) seen(t *testing.T, cluster string) map[string]sums {
-	t.Helper()
-	var doc struct {
-		Items []struct {
-			Source                     struct{ Cluster string }
-			Destination                struct{ Service string }
-			Requests, Errors, Attempts int
-			Received, LostBetween      int // null is 0 here
-		}
-	}
-	decode(t, "edges", d.isthmus(t, cluster, "edges", "-n", "shop", "--by-cluster", "--window", "30m", "-o", "json"), &doc)
-	out := map[string]sums{}
-	for _, e := range doc.Items {
-		if e.Source.Cluster == cluster {
-			out[e.Destination.Service] = out[e.Destination.Service].plus(sums{e.Requests, e.Errors, e.Attempts, e.Received, e.LostBetween})
-		}
-	}
-	return out
 }
 
 // books have what callers have counted themselves, beside what was there before.

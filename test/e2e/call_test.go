@@ -1,13 +1,12 @@
+//go:build e2e
+
 package e2e
 
 import (
 	"fmt"
-	"strings"
 	"testing"
 	"time"
 )
-
-const domain = ".shop.svc.clusterset.local"
 
 // TestShop is what a newcomer sees: every exported service answers from every cluster
 // over every protocol, with the caller's identity, and what is not exported does not.
@@ -91,102 +90,4 @@ func canary(t *testing.T, d *demo) {
 	if after.Failed != 0 || after.ByCluster["north"] != 400 || after.ByVersion["v1"] < before.ByVersion["v1"]-20 {
 		t.Errorf("west's rule acts in north: before %v, after %v", before, after)
 	}
-}
-
-// ratingsStayNear takes away one place after the other.
-func ratingsStayNear(t *testing.T, d *demo) {
-	steady := func(step, key string, by func(calls) map[string]int) {
-		t.Helper()
-		// Requests go on while the health of what was killed is still unknown: none may fail.
-		got := d.call(t, "east/eu-a", "ratings"+domain, "--count", "300", "--rps", "100")
-		if got.Failed != 0 {
-			t.Errorf("%s: %v", step, got)
-		}
-		got = d.call(t, "east/eu-a", "ratings"+domain, "--count", "50")
-		if by(got)[key] != 50 || got.Failed != 0 {
-			t.Errorf("%s: want 50 answers of %s: zones %v, %v", step, key, got.ByZone, got)
-		}
-	}
-	zone := func(c calls) map[string]int { return c.ByZone }
-	cluster := func(c calls) map[string]int { return c.ByCluster }
-	steady("all alive", "eu-a", zone)
-	for _, s := range []struct {
-		kill []string
-		key  string
-		by   func(calls) map[string]int
-	}{
-		{[]string{"east/" + instanceIn(t, d, "east/eu-a", "ratings") + "/app"}, "eu-b", zone},
-		{[]string{"east/" + instanceIn(t, d, "east/eu-b", "ratings") + "/app"}, "north", cluster},
-		{[]string{"north/ratings-1/app", "north/ratings-2/app"}, "west", cluster},
-	} {
-		for _, k := range s.kill {
-			d.fault(t, "kill", k)
-			t.Cleanup(func() { d.fault(t, "restore", k) })
-		}
-		steady("killed "+strings.Join(s.kill, ", "), s.key, s.by)
-	}
-}
-
-// instanceIn asks who answers in a zone.
-func instanceIn(t *testing.T, d *demo, from, service string) string {
-	t.Helper()
-	instance := ""
-	eventually(t, 30*time.Second, func() string { // what was killed before may be on its way back
-		got := d.call(t, from, service+domain)
-		if got.FirstAnswer == nil {
-			return fmt.Sprintf("%s from %s: %v", service, from, got)
-		}
-		instance = got.FirstAnswer.Instance
-		return ""
-	})
-	return instance
-}
-
-// faultsCostNothing breaks the cluster that answers in every way, under load. TestFailoverUnderLoad breaks its gateway.
-func faultsCostNothing(t *testing.T, d *demo) {
-	load := func(t *testing.T) calls {
-		return d.call(t, "east", "reviews"+domain, "--rps", "200", "--count", "1000", "--timeout", "30s")
-	}
-	underLoad := func(t *testing.T, verb, target string) {
-		northAnswers(t, d)
-		done := make(chan calls, 1)
-		d.afterRequests(t, 100, "reviews", []string{"east"}, func() {
-			go func() { done <- load(t) }()
-		})
-		d.fault(t, verb, target)
-		got := <-done
-		d.fault(t, "restore", target)
-		// The fault outlasts the requests, so one that waited for north has failed. BenchmarkFaults has the latency.
-		if got.Failed != 0 {
-			t.Errorf("%s %s: %v", verb, target, got)
-		}
-		northAnswers(t, d)
-	}
-	for _, f := range []struct{ verb, target string }{
-		{"kill", "north"},
-		{"freeze", "north/reviews-v1-1/sidecar"},
-		{"kill", "north/reviews-v1-1/app"},
-		{"kill", "north/apps"},
-		{"cut", "north"},
-		{"kill", "north/controlplane"},
-	} {
-		t.Run(f.verb+" "+strings.ReplaceAll(f.target, "/", " "), func(t *testing.T) { underLoad(t, f.verb, f.target) })
-	}
-	t.Run("all apps are dead", func(t *testing.T) {
-		d.fault(t, "kill", "north/apps")
-		defer d.fault(t, "restore", "north/apps")
-		if got := load(t); got.Failed != 0 {
-			t.Error(got)
-		}
-	})
-}
-
-func northAnswers(t *testing.T, d *demo) {
-	t.Helper()
-	eventually(t, 50*time.Second, func() string {
-		if got := d.call(t, "east", "reviews"+domain, "--count", "20"); got.ByCluster["north"] != 20 || got.Failed != 0 {
-			return got.String()
-		}
-		return ""
-	})
 }

@@ -1,17 +1,15 @@
-//go:build long || !tier
+//go:build long
 
 package e2e
 
 import (
 	"fmt"
-	"io"
 	"os"
 	"os/exec"
 	"path/filepath"
 	"strconv"
 	"strings"
 	"sync"
-	"sync/atomic"
 	"testing"
 	"time"
 )
@@ -134,18 +132,6 @@ func rounds(t *testing.T) func(done int) bool {
 // vary waits 0 to 400 ms, so that the next change meets the one before it at every stage: still in the debounce, on its
 // way to the proxies, with new connections being made, and done.
 func vary(round int) { time.Sleep(time.Duration(round*70%410) * time.Millisecond) }
-
-// playSpin uses up one processor until its input ends.
-func playSpin() error {
-	var ended atomic.Bool
-	go func() {
-		_, _ = io.Copy(io.Discard, os.Stdin)
-		ended.Store(true)
-	}()
-	for !ended.Load() {
-	}
-	return nil
-}
 
 // keepBusy has another process use up a processor for the rest of the test.
 func keepBusy(t *testing.T) {

@@ -1,23 +1,16 @@
-//go:build long || !tier
+//go:build long
 
 package e2e
 
 import (
 	"bytes"
 	"context"
-	"crypto/ecdsa"
-	"crypto/elliptic"
-	"crypto/rand"
-	"crypto/x509"
-	"crypto/x509/pkix"
 	"encoding/binary"
 	"encoding/hex"
-	"encoding/pem"
 	"errors"
 	"fmt"
 	"io/fs"
 	"log/slog"
-	"math/big"
 	"net"
 	"os"
 	"os/exec"
@@ -39,9 +32,6 @@ import (
 	"isthmus.dev/isthmus/mesh"
 	"isthmus.dev/isthmus/mesh/traffic"
 )
-
-// collected is OpenTelemetry's collector, as far as it is files: its configuration, its certificate, and what it took.
-type collected struct{ dir string }
 
 // collectorYAML has receivers of both protocols at an address, and files that have each message as it came, behind its length.
 const collectorYAML = `receivers:
@@ -72,25 +62,6 @@ func newCollected(t *testing.T, address string, secured bool) collected {
 		t.Fatal(err)
 	}
 	return c
-}
-
-func (c collected) certify(t *testing.T, address string) {
-	t.Helper()
-	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
-	if err != nil {
-		t.Fatal(err)
-	}
-	leaf := x509.Certificate{
-		SerialNumber: big.NewInt(1), Subject: pkix.Name{CommonName: "collector"}, NotBefore: time.Now().Add(-time.Hour), NotAfter: time.Now().Add(time.Hour),
-		IPAddresses: []net.IP{net.ParseIP(address)}, IsCA: true, BasicConstraintsValid: true, KeyUsage: x509.KeyUsageDigitalSignature | x509.KeyUsageCertSign,
-	}
-	der, err := x509.CreateCertificate(rand.Reader, &leaf, &leaf, key.Public(), key)
-	private, failed := x509.MarshalPKCS8PrivateKey(key)
-	for name, block := range map[string]*pem.Block{"cert.pem": {Type: "CERTIFICATE", Bytes: der}, "key.pem": {Type: "PRIVATE KEY", Bytes: private}} {
-		if err = errors.Join(err, failed, os.WriteFile(filepath.Join(c.dir, name), pem.EncodeToMemory(block), 0o600)); err != nil {
-			t.Fatal(err)
-		}
-	}
 }
 
 func (c collected) ca() string { return filepath.Join(c.dir, "cert.pem") }
@@ -495,19 +466,4 @@ func killedViewers(t *testing.T, d *demo) {
 		_ = viewer.Wait()
 		c.mend(viewer)
 	}
-}
-
-// checked is what `isthmus check` says of one thing.
-func (d *demo) checked(t *testing.T, cluster, id string) (status, message string) {
-	t.Helper()
-	var doc struct {
-		Checks []struct{ ID, Status, Message string }
-	}
-	decode(t, "check", d.try(t, cluster, "", "check", "-o", "json").stdout, &doc)
-	for _, c := range doc.Checks {
-		if c.ID == id {
-			return c.Status, c.Message
-		}
-	}
-	return "", "nothing"
 }

@@ -1,13 +1,10 @@
-//go:build long || !tier
+//go:build long
 
 package e2e
 
 import (
-	"bufio"
 	"fmt"
 	"os"
-	"os/exec"
-	"path/filepath"
 	"strings"
 	"testing"
 )
@@ -55,53 +52,4 @@ func TestOverviewFollowsLostCluster(t *testing.T) {
 	})
 	d.workload(t, "east", "incident-client", client...).says(t, "calling")
 	d.tour(t, nil, "lost")
-}
-
-// browse runs scripts of dashboard/web/tour against a demo that has had some requests.
-func browse(t *testing.T, args []string, names ...string) {
-	d := up(t)
-	for _, from := range []string{"east", "west", "north"} {
-		d.call(t, from, "reviews.shop.svc.clusterset.local", "--count", "100")
-		d.call(t, from, "ledger.shop.svc.clusterset.local", "--count", "20")
-	}
-	eventually(t, deadline, func() string {
-		for _, c := range d.doc.Clusters {
-			if seen := d.seen(t, c.Name); seen["reviews"].received < 100 || seen["ledger"].received < 20 {
-				return fmt.Sprintf("%s has not counted all requests: %+v", c.Name, seen)
-			}
-		}
-		return ""
-	})
-	d.tour(t, args, names...)
-}
-
-// tour runs scripts of dashboard/web/tour against the demo.
-func (d *demo) tour(t *testing.T, args []string, names ...string) {
-	root, err := filepath.Abs("../..")
-	if err != nil {
-		t.Fatal(err)
-	}
-	if out, err := exec.Command(root+"/hack/web.sh", "--install").CombinedOutput(); err != nil {
-		t.Fatalf("install what the tour needs: %v\n%s", err, out)
-	}
-	for _, name := range names {
-		tour := exec.CommandContext(t.Context(), root+"/hack/node.sh", append([]string{"node", "tour/" + name + ".ts"}, args...)...)
-		tour.Dir = root + "/dashboard/web"
-		tour.Env = append(os.Environ(), "ISTHMUS="+bin("isthmus"), "ISTHMUS_DEMO_DIR="+d.dir, "ISTHMUS_RECORDING="+filepath.Join(t.ArtifactDir(), name+".zip"))
-		stdout, err := tour.StdoutPipe()
-		if err != nil {
-			t.Fatal(err)
-		}
-		var failed strings.Builder
-		tour.Stderr = &failed
-		if err := tour.Start(); err != nil {
-			t.Fatal(err)
-		}
-		for lines := bufio.NewScanner(stdout); lines.Scan(); {
-			t.Log(lines.Text())
-		}
-		if err := tour.Wait(); err != nil {
-			t.Errorf("%s: %v\n%s", name, err, tail(failed.String(), 40))
-		}
-	}
 }

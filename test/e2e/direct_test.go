@@ -1,4 +1,4 @@
-//go:build long || !tier
+//go:build long
 
 package e2e
 
@@ -16,14 +16,6 @@ import (
 	"isthmus.dev/isthmus/test/kit/loadgen"
 	"isthmus.dev/isthmus/test/kit/testbed"
 )
-
-func (d *demo) cli(t *testing.T) testbed.CLI {
-	return func(cluster, stdin string, args ...string) {
-		if r := d.try(t, cluster, stdin, args...); r.code != 0 {
-			t.Fatalf("%q in %s: exit %d\n%s%s", args, cluster, r.code, r.stdout, r.stderr)
-		}
-	}
-}
 
 // TestDirectSlotsUnderFaults covers the ports whose connections go straight to another cluster's gateway.
 func TestDirectSlotsUnderFaults(t *testing.T) {

@@ -1,3 +1,5 @@
+//go:build e2e
+
 package e2e
 
 import (
@@ -9,31 +11,7 @@ import (
 	"testing"
 
 	"github.com/google/go-cmp/cmp"
-	"github.com/miekg/dns"
 )
-
-// serveOutsideDNS gives every name the machine's address and a record of several other types. Names that start with
-// "missing" do not exist, and those that start with "loopback" have 127.0.0.1.
-func serveOutsideDNS(w dns.ResponseWriter, query *dns.Msg) {
-	reply, q := new(dns.Msg).SetReply(query), query.Question[0]
-	data := map[uint16]string{
-		dns.TypeA: "A " + outsideAddress, dns.TypeTXT: "TXT text", dns.TypeMX: "MX 1 mail.example.", dns.TypeSRV: "SRV 1 1 1 db.example.",
-	}
-	switch {
-	case strings.HasPrefix(q.Name, "missing"):
-		reply.Rcode, data = dns.RcodeNameError, nil
-	case strings.HasPrefix(q.Name, "loopback"):
-		data[dns.TypeA] = "A 127.0.0.1"
-	case q.Name == "1.0.244.10.in-addr.arpa.":
-		data[dns.TypePTR] = "PTR machine.example."
-	}
-	if text, ok := data[q.Qtype]; ok {
-		if record, err := dns.NewRR(q.Name + " 5 IN " + text); err == nil {
-			reply.Answer = []dns.RR{record}
-		}
-	}
-	_ = w.WriteMsg(reply) // the client retries
-}
 
 func echoDatagrams(conn net.PacketConn) {
 	buffer := make([]byte, 512)

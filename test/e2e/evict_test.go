@@ -1,22 +1,20 @@
+//go:build e2e
+
 package e2e
 
 import (
 	"bufio"
 	"crypto/tls"
-	"encoding/pem"
 	"fmt"
 	"io"
 	"net"
 	"net/http"
 	"os"
-	"path/filepath"
 	"regexp"
 	"strings"
 	"sync"
 	"testing"
 	"time"
-
-	"isthmus.dev/isthmus/federation/document"
 )
 
 // playFeed serves what lasts: at args[0] TCP, whose server speaks first and then echoes, at args[1] HTTP, whose page /stream
@@ -151,44 +149,6 @@ func playEvicted(args []string) error {
 	return nil
 }
 
-// when gives the time since begun at which the attacker said something.
-func (s *stranger) when(t *testing.T, begun time.Time, what string) time.Duration {
-	t.Helper()
-	s.says(t, " "+what+"\n")
-	for line := range strings.Lines(s.output()) {
-		var ms int64
-		if _, err := fmt.Sscan(line, &ms); err == nil && strings.HasSuffix(line, " "+what+"\n") {
-			return time.UnixMilli(ms).Sub(begun)
-		}
-	}
-	t.Fatalf("no time of %q in %s", what, s.output())
-	return 0
-}
-
-// armed is what an attacker comes with who has all of a cluster's keys: a leaf, and the root itself in its chain.
-func armed(t *testing.T, d *demo, cluster string) string {
-	t.Helper()
-	files, err := filepath.Glob(filepath.Join(d.dir, cluster, "federation", "documents", "*.document"))
-	if err != nil || len(files) == 0 {
-		t.Fatalf("no documents of %s: %v", cluster, err)
-	}
-	raw, err := os.ReadFile(files[len(files)-1])
-	if err != nil {
-		t.Fatal(err)
-	}
-	wire, err := document.Unmarshal(raw)
-	if err != nil {
-		t.Fatal(err)
-	}
-	doc, err := document.Stored(wire)
-	if err != nil {
-		t.Fatal(err)
-	}
-	i := steal(t, d, cluster)
-	i.chain = append(i.chain, pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: doc.Roots[0].Certificate.Raw})...)
-	return i.leaf(t, []string{"spiffe://" + cluster + "." + d.doc.Federation + "/ns/strangers/sa/default"}, nil)
-}
-
 // expelled is what cluster evict and block print.
 type expelled struct {
 	Cluster   string   `json:"cluster"`
@@ -311,18 +271,4 @@ func TestBlock(t *testing.T) {
 	d.isthmus(t, "west", "cluster", "unblock", "east")
 	state("west", "east", "ready")
 	calls("east", "ledger", true)
-}
-
-// states are the states of the members, as a cluster has them.
-func (d *demo) states(t *testing.T, cluster string) map[string]string {
-	t.Helper()
-	var doc struct {
-		Items []struct{ Name, State string } `json:"items"`
-	}
-	decode(t, "cluster list", d.isthmus(t, cluster, "cluster", "list", "-o", "json"), &doc)
-	out := map[string]string{}
-	for _, c := range doc.Items {
-		out[c.Name] = c.State
-	}
-	return out
 }

@@ -1,10 +1,11 @@
+//go:build e2e
+
 package e2e
 
 import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"os"
 	"strings"
 	"syscall"
 	"testing"
@@ -20,16 +21,6 @@ func TestFacts(t *testing.T) {
 	t.Run("a program that listens for itself only", func(t *testing.T) { listensForItself(t, whole, d) })
 	t.Run("a program that can hardly keep up", func(t *testing.T) { staysThough(t, whole, d) })
 	t.Run("an Envoy that stands still", func(t *testing.T) { standsStill(t, whole, d) })
-}
-
-// program is this test's own, which plays what a stranger brings.
-func program(t *testing.T) string {
-	t.Helper()
-	path, err := os.Executable()
-	if err != nil {
-		t.Fatal(err)
-	}
-	return path
 }
 
 // checks is the document of `isthmus check`.
@@ -139,19 +130,6 @@ func staysThough(t, whole *testing.T, d *demo) {
 	}
 }
 
-// proxyStatus is the document of `isthmus proxy status`, as far as this test uses it.
-type proxyStatus struct {
-	Items []struct {
-		Instance string `json:"instance"`
-		Clusters struct {
-			Synced bool `json:"synced"`
-		} `json:"clusters"`
-		Listeners struct {
-			Synced bool `json:"synced"`
-		} `json:"listeners"`
-	} `json:"items"`
-}
-
 // synced tells whether a proxy has taken its clusters and listeners, as its control plane says.
 func (d *demo) synced(t *testing.T, cluster, instance string) bool {
 	t.Helper()
@@ -164,28 +142,6 @@ func (d *demo) synced(t *testing.T, cluster, instance string) bool {
 	}
 	t.Fatalf("no %s in proxy status of %s: %+v", instance, cluster, doc)
 	return false
-}
-
-// envoyOf is the process of a sidecar's Envoy.
-func (d *demo) envoyOf(t *testing.T, cluster, instance string) int {
-	t.Helper()
-	var doc demoDoc
-	r := run(t, "", "demo", "status", "--dir", d.dir, "-o", "json")
-	decode(t, "demo status", r.stdout, &doc)
-	for _, c := range doc.Clusters {
-		for _, co := range c.Components {
-			if c.Name != cluster || co.Name != instance+"/sidecar" {
-				continue
-			}
-			for _, pid := range family(children(t), co.PID) {
-				if strings.TrimSpace(procFile(t, pid, "comm")) == "envoy" {
-					return pid
-				}
-			}
-		}
-	}
-	t.Fatalf("no Envoy of %s/%s", cluster, instance)
-	return 0
 }
 
 // standsStill stops an Envoy, changes what it is to have, and lets it go on.

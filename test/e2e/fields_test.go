@@ -1,11 +1,9 @@
+//go:build e2e
+
 package e2e
 
 import (
-	"bufio"
 	"fmt"
-	"io"
-	"maps"
-	"net"
 	"net/http"
 	"os"
 	"slices"
@@ -45,34 +43,6 @@ func fieldRequest(send, host string) string {
 		fields += "\r\n"
 	}
 	return method + " " + path + " HTTP/1.1\r\nHost: " + host + "\r\n" + fields + "\r\n"
-}
-
-func fieldsOf(h http.Header) string {
-	var out []string
-	for _, name := range slices.Sorted(maps.Keys(h)) {
-		out = append(out, strings.ToLower(name)+"="+strings.Join(h[name], ","))
-	}
-	return strings.Join(out, " ")
-}
-
-// oneAnswer sends a request as bytes and gives what is answered in one line.
-func oneAnswer(address, request string) string {
-	c, err := net.DialTimeout("tcp", address, 10*time.Second)
-	if err != nil {
-		return err.Error()
-	}
-	defer c.Close()
-	_ = c.SetDeadline(time.Now().Add(10 * time.Second))
-	_, _ = io.WriteString(c, request)
-	reply, err := http.ReadResponse(bufio.NewReader(c), nil)
-	if err != nil {
-		return err.Error()
-	}
-	body, err := io.ReadAll(reply.Body)
-	if err != nil {
-		return err.Error()
-	}
-	return fmt.Sprintf("%d %s: %s", reply.StatusCode, fieldsOf(reply.Header), body)
 }
 
 // fieldRules are for both services of TestHTTPFields, in the namespace of the callers.

@@ -1,15 +1,11 @@
-//go:build long || !tier
+//go:build long
 
 package e2e
 
 import (
-	"bufio"
 	"context"
-	"crypto/tls"
-	"errors"
 	"fmt"
 	"io"
-	"net"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -28,83 +24,6 @@ const (
 	floodDescriptors = 1024
 	floodSize        = 1000
 )
-
-// playFlood holds args[2] half-open connections to args[0] for 12 s: TCP, the first flight of a handshake for server name
-// args[1], and then nothing. What the other side closes is opened again, until 6 s have passed. It prints how many it
-// had at first, and when the last was gone. With args[3] above 0 it uses that many loopback addresses as sources.
-func playFlood(args []string) error {
-	size, err := strconv.Atoi(args[2])
-	if err != nil {
-		return err
-	}
-	sources, err := strconv.Atoi(args[3])
-	if err != nil {
-		return err
-	}
-	hello, err := firstFlight(args[1])
-	if err != nil {
-		return err
-	}
-	start := time.Now()
-	conns := make([]net.Conn, size)
-	buffer := make([]byte, 16<<10)
-	for round := 0; time.Since(start) < 12*time.Second; round++ {
-		left := 0
-		for i, c := range conns {
-			if c != nil && !open(c, buffer) {
-				_ = c.Close()
-				conns[i] = nil
-			}
-			if conns[i] == nil && time.Since(start) < 6*time.Second {
-				dialer := net.Dialer{Timeout: time.Second}
-				if sources > 0 {
-					dialer.LocalAddr = &net.TCPAddr{IP: net.IPv4(127, 0, 1, byte(1+i%sources))}
-				}
-				if c, err := dialer.Dial("tcp", args[0]); err == nil {
-					_, _ = c.Write(hello)
-					conns[i] = c
-				}
-			}
-			if conns[i] != nil {
-				left++
-			}
-		}
-		if round == 0 {
-			fmt.Println("flooding", left)
-		}
-		if left == 0 {
-			fmt.Printf("all gone after %.1f s\n", time.Since(start).Seconds())
-			return nil
-		}
-		time.Sleep(200 * time.Millisecond) // a stranger's pace: 5 rounds a second
-	}
-	return errors.New("connections stay")
-}
-
-// open tells whether the other side has closed a connection, reading what it sent.
-func open(c net.Conn, buffer []byte) bool {
-	_ = c.SetReadDeadline(time.Now().Add(50 * time.Microsecond))
-	_, err := c.Read(buffer)
-	return err == nil || errors.Is(err, os.ErrDeadlineExceeded)
-}
-
-// firstFlight is the ClientHello that a sidecar's HTTP client would send.
-func firstFlight(sni string) ([]byte, error) {
-	client, server := net.Pipe()
-	go func() {
-		c := tls.Client(client, &tls.Config{ServerName: sni, MinVersion: tls.VersionTLS13, NextProtos: []string{"h2"}})
-		_ = c.Handshake() // ends with the pipe
-	}()
-	defer func() { _ = client.Close(); _ = server.Close() }()
-	r := bufio.NewReaderSize(server, 16<<10)
-	head, err := r.Peek(5) // RFC 8446 §5.1: type, version, length
-	if err != nil {
-		return nil, err
-	}
-	flight := make([]byte, 5+int(head[3])<<8+int(head[4]))
-	_, err = io.ReadFull(r, flight)
-	return flight, err
-}
 
 // upWithDescriptors is up, with a hard limit of descriptors for everything in the demo.
 func upWithDescriptors(t *testing.T, limit int, args ...string) *demo {

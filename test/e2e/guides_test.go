@@ -1,10 +1,9 @@
-//go:build long || !tier
+//go:build long
 
 package e2e
 
 import (
 	"io/fs"
-	"os"
 	"path/filepath"
 	"strings"
 	"testing"
@@ -50,24 +49,4 @@ func TestGuides(t *testing.T) {
 		t.Fatal(err)
 	}
 	t.Run("examples", func(t *testing.T) { runPage(t, examples, root, "MANUAL_DOCS="+docs) })
-}
-
-// runPage runs a page against a demo of its own. With -v it logs the output, to copy into the page.
-func runPage(t *testing.T, page manual.Page, root string, env ...string) {
-	if !strings.Contains(page.Commands, `"failed":0`) { // a page that counts failed requests needs the CPUs to itself
-		t.Parallel()
-	}
-	dir := filepath.Join(t.TempDir(), "demo")
-	cmd := page.Command(t.Context())
-	cmd.Dir = t.TempDir()
-	cmd.Env = append(os.Environ(), "ISTHMUS_DEMO_DIR="+dir, "ISTHMUS_SOURCE="+root,
-		"PATH="+filepath.Join(root, "bin")+string(filepath.ListSeparator)+os.Getenv("PATH"))
-	cmd.Env = append(cmd.Env, env...)
-	out, err := cmd.CombinedOutput()
-	if err != nil {
-		t.Errorf("%s: %v\n%s", page.Path, err, tail(string(out), 60))
-		run(t, "", "demo", "down", "--dir", dir)
-		return
-	}
-	t.Logf("%s", out)
 }

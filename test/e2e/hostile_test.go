@@ -1,24 +1,15 @@
+//go:build e2e
+
 package e2e
 
 import (
 	"bufio"
-	"bytes"
-	"crypto/ecdsa"
-	"crypto/elliptic"
-	"crypto/rand"
 	"crypto/tls"
-	"crypto/x509"
-	"crypto/x509/pkix"
-	"encoding/pem"
-	"errors"
 	"fmt"
 	"io"
-	"math/big"
 	"net"
 	"net/http"
-	"net/url"
 	"os"
-	"path/filepath"
 	"strings"
 	"testing"
 	"time"
@@ -89,81 +80,6 @@ type sessions struct{ given bool }
 func (*sessions) Get(string) (*tls.ClientSessionState, bool) { return nil, false }
 
 func (s *sessions) Put(_ string, state *tls.ClientSessionState) { s.given = s.given || state != nil }
-
-// intermediate is a cluster's signing key, stolen from its folder.
-type intermediate struct {
-	cert  *x509.Certificate
-	key   any
-	chain []byte // PEM
-}
-
-func steal(t *testing.T, d *demo, cluster string) intermediate {
-	t.Helper()
-	folder := filepath.Join(d.dir, cluster, "trust")
-	chain, err := os.ReadFile(filepath.Join(folder, "intermediate.pem"))
-	if err != nil {
-		t.Fatal(err)
-	}
-	raw, err := os.ReadFile(filepath.Join(folder, "intermediate.key"))
-	if err != nil {
-		t.Fatal(err)
-	}
-	block, _ := pem.Decode(chain)
-	keyBlock, _ := pem.Decode(raw)
-	if block == nil || keyBlock == nil {
-		t.Fatalf("no PEM in %s", folder)
-	}
-	cert, err := x509.ParseCertificate(block.Bytes)
-	if err != nil {
-		t.Fatal(err)
-	}
-	key, err := x509.ParsePKCS8PrivateKey(keyBlock.Bytes)
-	if err != nil {
-		t.Fatal(err)
-	}
-	return intermediate{cert, key, pem.EncodeToMemory(block)}
-}
-
-// leaf issues what a thief of the key could issue, into a file.
-func (i intermediate) leaf(t *testing.T, uris, dns []string) string {
-	t.Helper()
-	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
-	if err != nil {
-		t.Fatal(err)
-	}
-	tmpl := &x509.Certificate{
-		SerialNumber: big.NewInt(time.Now().UnixNano()), Subject: pkix.Name{CommonName: "thief"},
-		NotBefore: time.Now().Add(-time.Minute), NotAfter: time.Now().Add(time.Hour),
-		KeyUsage: x509.KeyUsageDigitalSignature, ExtKeyUsage: []x509.ExtKeyUsage{x509.ExtKeyUsageClientAuth, x509.ExtKeyUsageServerAuth},
-		DNSNames: dns,
-	}
-	for _, u := range uris {
-		parsed, err := url.Parse(u)
-		if err != nil {
-			t.Fatal(err)
-		}
-		tmpl.URIs = append(tmpl.URIs, parsed)
-	}
-	der, err := x509.CreateCertificate(rand.Reader, tmpl, i.cert, key.Public(), i.key)
-	if err != nil {
-		t.Fatal(err)
-	}
-	pkcs8, err := x509.MarshalPKCS8PrivateKey(key)
-	if err != nil {
-		t.Fatal(err)
-	}
-	var b bytes.Buffer
-	err = errors.Join(pem.Encode(&b, &pem.Block{Type: "CERTIFICATE", Bytes: der}), pem.Encode(&b, &pem.Block{Type: "PRIVATE KEY", Bytes: pkcs8}))
-	if err != nil {
-		t.Fatal(err)
-	}
-	file := filepath.Join(t.TempDir(), "leaf.pem")
-	// The chain stands between leaf and key: LoadX509KeyPair takes certificates in order.
-	if err := os.WriteFile(file, append(b.Bytes(), i.chain...), 0o600); err != nil {
-		t.Fatal(err)
-	}
-	return file
-}
 
 // TestHostile holds up forged server names and forged leaves to a live gateway and a
 // live sidecar. Each has a counterpart that must be answered, so that a refusal proves something.
@@ -240,27 +156,4 @@ func TestHostile(t *testing.T) {
 			}
 		})
 	}
-}
-
-// podAddress is the address of an instance, from its WorkloadEntry.
-func podAddress(t *testing.T, d *demo, cluster, instance string) string {
-	t.Helper()
-	var doc struct {
-		Items []struct {
-			Metadata struct {
-				Name string `json:"name"`
-			} `json:"metadata"`
-			Spec struct {
-				Address string `json:"address"`
-			} `json:"spec"`
-		} `json:"items"`
-	}
-	decode(t, "get workloadentry", d.isthmus(t, cluster, "get", "workloadentry", "-n", "shop", "-o", "json"), &doc)
-	for _, e := range doc.Items {
-		if e.Metadata.Name == instance {
-			return e.Spec.Address
-		}
-	}
-	t.Fatalf("no WorkloadEntry of %s in %s", instance, cluster)
-	return ""
 }

@@ -1,16 +1,10 @@
-//go:build long || !tier
+//go:build long
 
 package e2e
 
 import (
-	"errors"
-	"io"
-	"net"
-	"net/http"
 	"os"
-	"sync"
 	"testing"
-	"time"
 )
 
 // TestDashboardExplainsIncidents stages six incidents at once, each on its own services. dashboard/web/tour/incidents.ts then
@@ -76,68 +70,4 @@ func TestDashboardExplainsIncidents(t *testing.T) {
 	}
 	d.workload(t, "east", "incident-client", client...).says(t, "calling")
 	d.tour(t, nil, "incidents")
-}
-
-// playIncidentServer serves port 8080. /ready always succeeds, and /stop closes the port. For other paths, args select:
-//
-//	fail               respond with 500
-//	delay DURATION     respond after that time
-//	relay TIMEOUT URL  call the URL, and respond with 500 unless that succeeds in time
-func playIncidentServer(args []string) error {
-	var wait time.Duration
-	listener, err := net.Listen("tcp", ":8080")
-	if err == nil && len(args) > 1 {
-		wait, err = time.ParseDuration(args[1])
-	}
-	if err != nil {
-		return err
-	}
-	if _, err := os.Stdout.WriteString("listening\n"); err != nil {
-		return err
-	}
-	err = http.Serve(listener, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		switch {
-		case r.URL.Path == "/ready":
-		case r.URL.Path == "/stop":
-			w.Header().Set("Connection", "close")
-			_ = listener.Close() // fails only if it is closed already
-		case args[0] == "delay":
-			select {
-			case <-time.After(wait):
-			case <-r.Context().Done():
-			}
-		case args[0] == "fail" || !succeedsWithin(wait, args[2]):
-			w.WriteHeader(http.StatusInternalServerError)
-		}
-	}))
-	if errors.Is(err, net.ErrClosed) {
-		time.Sleep(time.Hour) // the instance stays registered, and fails its health check
-	}
-	return err
-}
-
-// playIncidentClient calls each URL about twice a second until it is stopped.
-func playIncidentClient(urls []string) error {
-	var callers sync.WaitGroup
-	for _, url := range urls {
-		callers.Go(func() {
-			for range time.Tick(500 * time.Millisecond) {
-				succeedsWithin(20*time.Second, url)
-			}
-		})
-	}
-	if _, err := os.Stdout.WriteString("calling\n"); err != nil {
-		return err
-	}
-	callers.Wait()
-	return nil
-}
-
-func succeedsWithin(timeout time.Duration, url string) bool {
-	response, err := (&http.Client{Timeout: timeout}).Get(url)
-	if err != nil {
-		return false
-	}
-	_, err = io.Copy(io.Discard, response.Body)
-	return errors.Join(err, response.Body.Close()) == nil && response.StatusCode == http.StatusOK
 }

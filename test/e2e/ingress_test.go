@@ -1,21 +1,13 @@
+//go:build e2e
+
 package e2e
 
 import (
 	"context"
-	"crypto/ecdsa"
-	"crypto/elliptic"
-	"crypto/rand"
 	"crypto/tls"
 	"crypto/x509"
-	"crypto/x509/pkix"
 	"encoding/json"
-	"encoding/pem"
-	"fmt"
-	"io"
-	"math/big"
-	"net"
 	"net/http"
-	"os"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -188,139 +180,6 @@ func TestIngress(t *testing.T) {
 	})
 	t.Run("a certificate is replaced under load", func(t *testing.T) { o.replaces(t) })
 	t.Run("the other files that people start with", func(t *testing.T) { seed(t, d) })
-}
-
-// anyHostGateway is a Gateway in namespace shop for every host on port 80.
-const anyHostGateway = `
-apiVersion: networking.istio.io/v1
-kind: Gateway
-metadata: {name: any, namespace: shop}
-spec: {servers: [{port: {number: 80, name: http, protocol: HTTP}, hosts: ["*"]}], selector: {istio: ingressgateway}}
----`
-
-// expose routes every request at east's ingress gateway to a service. It returns the gateway's address once the service responds.
-func (d *demo) expose(t *testing.T, service string) string {
-	t.Helper()
-	d.apply(t, "east", anyHostGateway+`
-apiVersion: networking.istio.io/v1
-kind: VirtualService
-metadata: {name: any, namespace: shop}
-spec: {hosts: ["*"], gateways: [any], http: [{route: [{destination: {host: `+service+`}}]}]}`)
-	address := d.cluster(t, "east").Ingress.HTTP
-	eventually(t, time.Minute, func() string {
-		if got := oneAnswer(address, "GET / HTTP/1.1\r\nHost: a\r\n\r\n"); !strings.HasPrefix(got, "200 ") {
-			return got
-		}
-		return ""
-	})
-	return address
-}
-
-// outsider calls from the host, which is in no cluster.
-type outsider struct {
-	t     *testing.T
-	d     *demo
-	at    map[string]string // where a port is reached
-	roots *x509.CertPool
-}
-
-// secret makes a certificate for a host that signs itself, and has the gateway show it, or whoever the flags say. The other side is
-// verified by ca's, if there is one.
-func (o *outsider) secret(name, host string, ca *tls.Certificate, flags ...string) *tls.Certificate {
-	o.t.Helper()
-	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
-	if err != nil {
-		o.t.Fatal(err)
-	}
-	template := &x509.Certificate{
-		SerialNumber: big.NewInt(time.Now().UnixNano()), Subject: pkix.Name{CommonName: host}, NotBefore: time.Now().Add(-time.Hour), NotAfter: time.Now().Add(24 * time.Hour),
-		DNSNames: []string{host}, IsCA: true, BasicConstraintsValid: true, KeyUsage: x509.KeyUsageDigitalSignature | x509.KeyUsageCertSign,
-	}
-	der, err := x509.CreateCertificate(rand.Reader, template, template, key.Public(), key)
-	if err != nil {
-		o.t.Fatal(err)
-	}
-	pkcs8, err := x509.MarshalPKCS8PrivateKey(key)
-	if err != nil {
-		o.t.Fatal(err)
-	}
-	dir := o.t.TempDir()
-	write := func(file, kind string, der []byte) string {
-		path := filepath.Join(dir, file)
-		if err := os.WriteFile(path, pem.EncodeToMemory(&pem.Block{Type: kind, Bytes: der}), 0o600); err != nil {
-			o.t.Fatal(err)
-		}
-		return path
-	}
-	args := []string{"secret", "create", "tls", name, "--cert", write("cert.pem", "CERTIFICATE", der), "--key", write("key.pem", "PRIVATE KEY", pkcs8)}
-	if ca != nil {
-		args = append(args, "--ca", write("ca.pem", "CERTIFICATE", ca.Certificate[0]))
-	}
-	o.d.isthmus(o.t, "east", append(args, flags...)...)
-	leaf, err := x509.ParseCertificate(der)
-	if err != nil {
-		o.t.Fatal(err)
-	}
-	o.roots.AddCert(leaf)
-	return &tls.Certificate{Certificate: [][]byte{der}, PrivateKey: key, Leaf: leaf}
-}
-
-// client makes connections to the gateway, whatever host is asked for.
-func (o *outsider) client(own *tls.Certificate) *http.Client {
-	config := &tls.Config{RootCAs: o.roots.Clone()}
-	if own != nil {
-		config.Certificates = []tls.Certificate{*own}
-	}
-	return &http.Client{
-		Timeout:       30 * time.Second,
-		CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse },
-		Transport: &http.Transport{TLSClientConfig: config, ForceAttemptHTTP2: true, DialContext: func(ctx context.Context, network, address string) (net.Conn, error) {
-			_, port, err := net.SplitHostPort(address)
-			if err != nil {
-				return nil, err
-			}
-			return (&net.Dialer{}).DialContext(ctx, network, o.at[port])
-		}},
-	}
-}
-
-// get sends one request on a connection of its own and gives the answer in a line.
-func (o *outsider) get(url string, headers http.Header, own *tls.Certificate) string {
-	client := o.client(own)
-	defer client.CloseIdleConnections()
-	return oneReply(client, url, headers)
-}
-
-func oneReply(client *http.Client, url string, headers http.Header) string {
-	request, err := http.NewRequest(http.MethodGet, url, nil)
-	if err != nil {
-		return err.Error()
-	}
-	for name, values := range headers {
-		request.Header[name] = values
-	}
-	request.Host = headers.Get("Host")
-	reply, err := client.Do(request)
-	if err != nil {
-		return err.Error()
-	}
-	defer reply.Body.Close()
-	body, err := io.ReadAll(reply.Body)
-	if err != nil {
-		return err.Error()
-	}
-	if to := reply.Header.Get("Location"); to != "" {
-		return fmt.Sprintf("%d to %s", reply.StatusCode, to)
-	}
-	return fmt.Sprintf("%d %s", reply.StatusCode, body)
-}
-
-// want says what was answered in the place of what should have been; nothing if it was.
-func (o *outsider) want(url string, own *tls.Certificate, part string) string {
-	if got := o.get(url, nil, own); !strings.Contains(got, part) {
-		return fmt.Sprintf("%s: %s, want %s", url, got, part)
-	}
-	return ""
 }
 
 // replaces replaces the certificate while requests go on at 200 a second, half of them on connections that stay.

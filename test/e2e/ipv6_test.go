@@ -1,4 +1,4 @@
-//go:build long || !tier
+//go:build long
 
 package e2e
 
@@ -132,18 +132,6 @@ func (d *demo) awaitIPv6Check(t *testing.T, want string) {
 		}
 		return ""
 	})
-}
-
-// nodePID returns a process in the network namespace of a cluster's node.
-func (d *demo) nodePID(t *testing.T, cluster string) int {
-	t.Helper()
-	for _, c := range d.cluster(t, cluster).Components {
-		if c.Kind == "gateway" {
-			return c.PID
-		}
-	}
-	t.Fatalf("cluster %s has no east-west gateway", cluster)
-	return 0
 }
 
 // inNetworkOf runs a shell script in the network namespace of one of the demo's processes, and returns its output.

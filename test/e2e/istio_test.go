@@ -1,21 +1,16 @@
+//go:build e2e
+
 package e2e
 
 import (
 	"bufio"
-	"crypto/ecdsa"
-	"crypto/elliptic"
-	"crypto/rand"
 	"crypto/tls"
-	"crypto/x509"
-	"crypto/x509/pkix"
 	"encoding/json"
-	"encoding/pem"
 	"errors"
 	"fmt"
 	"io"
 	"net"
 	"net/http"
-	"net/url"
 	"os"
 	"path/filepath"
 	"slices"
@@ -46,9 +41,6 @@ const istioObjects = `
 {apiVersion: security.istio.io/v1, kind: AuthorizationPolicy, metadata: {name: good, namespace: shop},
   spec: {rules: [{from: [{source: {principals: [cluster.local/ns/shop/sa/good]}}]}]}}
 `
-
-const istioSettings = `{apiVersion: isthmus.dev/v1alpha1, kind: MeshSettings, metadata: {name: default, namespace: isthmus-system},
-  spec: %s}`
 
 // istioOffers are the application protocols of Istio's client, by port.
 var istioOffers = map[int][]string{
@@ -249,62 +241,4 @@ func playIstioServer(args []string) error {
 	}
 	fmt.Println("ready")
 	return <-failed
-}
-
-// istioCA has the shape of istiod's self-signed CA.
-type istioCA struct {
-	// signer and key belong to an intermediate CA with a DNS name, as in the cacerts that Istio's tooling makes. pem is the root.
-	signer *x509.Certificate
-	key    *ecdsa.PrivateKey
-	pem    []byte
-}
-
-func newIstioCA(t *testing.T) *istioCA {
-	authority := func(name string, names ...string) *x509.Certificate {
-		return &x509.Certificate{
-			Subject: pkix.Name{CommonName: name}, DNSNames: names, IsCA: true, BasicConstraintsValid: true, KeyUsage: x509.KeyUsageCertSign,
-		}
-	}
-	ca := &istioCA{signer: authority("root")}
-	ca.signer, ca.key = ca.sign(t, ca.signer)
-	ca.pem = pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: ca.signer.Raw})
-	ca.signer, ca.key = ca.sign(t, authority("intermediate", "istiod.istio-system.svc"))
-	return ca
-}
-
-// issue returns a workload's certificate chain and key, in PEM.
-func (ca *istioCA) issue(t *testing.T, domain, account string, dnsNames ...string) []byte {
-	leaf, key := ca.sign(t, &x509.Certificate{
-		DNSNames: dnsNames,
-		URIs:     []*url.URL{{Scheme: "spiffe", Host: domain, Path: "/ns/shop/sa/" + account}}, KeyUsage: x509.KeyUsageDigitalSignature,
-		ExtKeyUsage: []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth, x509.ExtKeyUsageClientAuth},
-	})
-	der, err := x509.MarshalPKCS8PrivateKey(key)
-	if err != nil {
-		t.Fatal(err)
-	}
-	return slices.Concat(pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: leaf.Raw}),
-		pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: ca.signer.Raw}),
-		pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: der}))
-}
-
-func (ca *istioCA) sign(t *testing.T, template *x509.Certificate) (*x509.Certificate, *ecdsa.PrivateKey) {
-	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
-	if err != nil {
-		t.Fatal(err)
-	}
-	signer := ca.key
-	if signer == nil {
-		signer = key
-	}
-	template.NotBefore, template.NotAfter = time.Now().Add(-time.Minute), time.Now().AddDate(1, 0, 0)
-	der, err := x509.CreateCertificate(rand.Reader, template, ca.signer, key.Public(), signer)
-	if err != nil {
-		t.Fatal(err)
-	}
-	certificate, err := x509.ParseCertificate(der)
-	if err != nil {
-		t.Fatal(err)
-	}
-	return certificate, key
 }

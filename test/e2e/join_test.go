@@ -1,50 +1,13 @@
-//go:build smoke || !tier
+//go:build smoke
 
 package e2e
 
 import (
-	"encoding/json"
 	"strings"
 	"sync"
 	"testing"
 	"time"
 )
-
-// token asks the authority for a token.
-func token(t *testing.T, d *demo, cluster string, args ...string) string {
-	t.Helper()
-	out := d.isthmus(t, "east", append([]string{"cluster", "token", "create", cluster, "--namespaces", "shop", "-o", "json"}, args...)...)
-	var doc struct {
-		Token   string    `json:"token"`
-		Cluster string    `json:"cluster"`
-		Expires time.Time `json:"expires"`
-	}
-	decode(t, "cluster token create", out, &doc)
-	if !strings.HasPrefix(doc.Token, "isth1.") || doc.Cluster != cluster {
-		t.Fatalf("cluster token create %s: %s", cluster, out)
-	}
-	return doc.Token
-}
-
-// join joins a cluster with the public command.
-func (d *demo) join(t *testing.T, cluster, tok string) result {
-	t.Helper()
-	c := d.cluster(t, cluster)
-	return d.try(t, cluster, "", "cluster", "join", "--token", tok, "--region", c.Region, "--gateway", c.Gateway, "-o", "json")
-}
-
-// refused wants exit 1, and an error with a code and a hint as the last line of stderr.
-func refused(t *testing.T, what string, r result, code string) {
-	t.Helper()
-	lines := strings.Split(strings.TrimSpace(r.stderr), "\n")
-	var doc struct {
-		Error struct{ Code, Message, Hint string } `json:"error"`
-	}
-	err := json.Unmarshal([]byte(lines[len(lines)-1]), &doc)
-	if r.code != 1 || err != nil || doc.Error.Code != code || doc.Error.Hint == "" || doc.Error.Message == "" {
-		t.Errorf("%s: exit %d, stderr %q; want exit 1, code %q, a message and a hint", what, r.code, r.stderr, code)
-	}
-}
 
 // TestJoin joins by hand with the public commands, with every wrong token first.
 func TestJoin(t *testing.T) {

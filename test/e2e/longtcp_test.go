@@ -1,49 +1,13 @@
-//go:build long || !tier
+//go:build long
 
 package e2e
 
 import (
-	"bufio"
 	"fmt"
-	"maps"
-	"net"
 	"os"
-	"slices"
 	"testing"
 	"time"
 )
-
-// playTalk keeps one TCP connection to args[0], says something twice a second and prints how long it lived once it is cut.
-func playTalk(args []string) error {
-	var c net.Conn
-	var r *bufio.Reader
-	for deadline := time.Now().Add(30 * time.Second); r == nil; time.Sleep(100 * time.Millisecond) {
-		var err error
-		if c, err = net.DialTimeout("tcp", args[0], 5*time.Second); err == nil {
-			r = bufio.NewReader(c)
-			if _, err = r.ReadString('\n'); err != nil { // the server speaks first
-				r = nil
-			}
-		}
-		if err != nil && time.Now().After(deadline) {
-			return fmt.Errorf("no greeting: %w", err)
-		}
-	}
-	start := time.Now()
-	fmt.Println("talking")
-	for n := 1; ; n++ {
-		_ = c.SetDeadline(time.Now().Add(10 * time.Second))
-		_, err := fmt.Fprintf(c, "line %d\n", n)
-		if err == nil {
-			_, err = r.ReadString('\n')
-		}
-		if err != nil {
-			fmt.Printf("cut after %.1f s and %d lines: %v\n", time.Since(start).Seconds(), n, err)
-			return nil
-		}
-		time.Sleep(500 * time.Millisecond)
-	}
-}
 
 // drainTime is how long Envoy keeps the connections of a chain that changed (proxy/envoy/bootstrap.Args).
 const drainTime = 30 * time.Second
@@ -114,12 +78,4 @@ func TestLongTCP(t *testing.T) {
 	if got := d.call(t, "east", "ledger"+domain, "--protocol", "tcp", "--count", "3"); got.Failed != 3 {
 		t.Errorf("east after it was left out of the list: %v", got)
 	}
-}
-
-// members are the clusters that one knows, itself included.
-func (d *demo) members(t *testing.T, cluster string) []string {
-	t.Helper()
-	states := d.states(t, cluster)
-	maps.DeleteFunc(states, func(_, state string) bool { return state == "left" })
-	return slices.Collect(maps.Keys(states))
 }

@@ -1,11 +1,10 @@
-//go:build long || !tier
+//go:build long
 
 package e2e
 
 import (
 	"errors"
 	"fmt"
-	"net/http"
 	"os"
 	"path/filepath"
 	"slices"
@@ -15,26 +14,6 @@ import (
 
 	"isthmus.dev/isthmus/demo/control"
 )
-
-// playSteady sends 20 POSTs a second to a URL, whether or not earlier ones have completed, and prints each failure.
-func playSteady(url string) error {
-	fmt.Println("calling")
-	client := &http.Client{Timeout: 10 * time.Second}
-	for due := range time.Tick(50 * time.Millisecond) {
-		go func() {
-			response, err := client.Post(url, "text/plain", nil)
-			if err != nil {
-				fmt.Println(due.Format(time.StampMilli), err)
-				return
-			}
-			_ = response.Body.Close()
-			if response.StatusCode != http.StatusOK {
-				fmt.Println(due.Format(time.StampMilli), response.Status)
-			}
-		}()
-	}
-	return nil
-}
 
 // inStorefront starts a program in a pod whose sidecar registers itself, and so gets a certificate from a new control plane.
 // The result returns its output so far.

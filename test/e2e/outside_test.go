@@ -1,3 +1,5 @@
+//go:build e2e
+
 package e2e
 
 import (
@@ -7,27 +9,12 @@ import (
 	"net"
 	"net/http"
 	"net/http/httptest"
-	"os"
-	"os/exec"
 	"slices"
-	"strconv"
 	"testing"
 	"time"
 
 	"github.com/miekg/dns"
 )
-
-// Ports of what is outside.
-const (
-	outsideWeb   = 8001
-	outsideTLS   = 8443
-	outsideMTLS  = 8444
-	outsideRaw   = 7001
-	outsideNames = 5300
-)
-
-// outsideAddress is a node's, as its pods reach it: nothing of the mesh is there.
-const outsideAddress = "10.244.0.1"
 
 // playOutside is a machine that knows nothing of any mesh: HTTP, a server that speaks first, and a name server that says of every
 // name that it is this machine's.
@@ -76,30 +63,6 @@ func playOutside(address string) error {
 	}
 	mutual.StartTLS()
 	return http.ListenAndServe(fmt.Sprintf("%s:%d", address, outsideWeb), accept)
-}
-
-// machine runs this test's program on a cluster's node, in its network and nothing else of the demo.
-func (d *demo) machine(t *testing.T, cluster, role string, args ...string) {
-	t.Helper()
-	gateway := 0
-	for _, c := range d.cluster(t, cluster).Components {
-		if c.Kind == "gateway" {
-			gateway = c.PID
-		}
-	}
-	enter := []string{"--target", strconv.Itoa(gateway), "--net"}
-	if os.Geteuid() != 0 { // the demo's user namespace owns the network
-		enter = append(enter, "--user", "--preserve-credentials")
-	}
-	cmd := exec.Command("nsenter", append(append(enter, program(t)), args...)...)
-	cmd.Env, cmd.Stdout, cmd.Stderr = append(os.Environ(), roleEnv+"="+role), os.Stderr, os.Stderr
-	if err := cmd.Start(); err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() {
-		_ = cmd.Process.Kill()
-		_ = cmd.Wait()
-	})
 }
 
 // TestOutside: programs reach what is outside of the mesh as entries, rules and the outbound policy say.

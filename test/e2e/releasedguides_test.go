@@ -1,4 +1,4 @@
-//go:build released || !tier
+//go:build released
 
 package e2e
 
@@ -8,47 +8,11 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
-	"regexp"
 	"strings"
 	"testing"
 
 	"isthmus.dev/isthmus/test/kit/manual"
 )
-
-// release is a line of hack/compat/releases.
-type release struct{ commit, version string }
-
-// releases returns the releases, oldest first.
-func releases(t *testing.T) (all []release) {
-	t.Helper()
-	listed, err := os.ReadFile("../../hack/compat/releases")
-	if err != nil {
-		t.Fatal(err)
-	}
-	for _, line := range regexp.MustCompile(`(?m)^([0-9a-f]{8,}) \d+ (\S+)$`).FindAllStringSubmatch(string(listed), -1) {
-		all = append(all, release{commit: line[1], version: line[2]})
-	}
-	return all
-}
-
-// previousRelease returns the commit of the only release with which this build must work.
-func previousRelease(t *testing.T) string {
-	t.Helper()
-	all := releases(t)
-	return all[len(all)-1].commit
-}
-
-// buildRelease returns the directory with a release's binaries, which it builds once for each checkout.
-func buildRelease(t *testing.T, release string) string {
-	t.Helper()
-	build := exec.Command("../../hack/compat/build.sh", release)
-	build.Stderr = os.Stderr
-	built, err := build.Output()
-	if err != nil {
-		t.Fatalf("build %s: %v", release, err)
-	}
-	return strings.TrimSpace(string(built))
-}
 
 // TestReleasedGuides runs the demo pages of the previous release, with their visible commands unchanged, against this build.
 // Pages with the same commands run once.

@@ -1,9 +1,8 @@
-//go:build long || !tier
+//go:build long
 
 package e2e
 
 import (
-	"encoding/json"
 	"fmt"
 	"strings"
 	"testing"
@@ -27,26 +26,6 @@ func TestRules(t *testing.T) {
 	t.Run("servers that are left out", func(t *testing.T) { elsewhere(t, d) })
 	t.Run("findings", func(t *testing.T) { findings(t, d) })
 	t.Run("Gateway API", func(t *testing.T) { gatewayAPI(t, d) })
-}
-
-// istio writes an object of namespace shop.
-func istio(kind, name, spec string) string {
-	return fmt.Sprintf("---\napiVersion: networking.istio.io/v1\nkind: %s\nmetadata: {name: %s, namespace: shop}\nspec: %s\n", kind, name, spec)
-}
-
-// found gives "level code object" of findings in a document.
-func found(t *testing.T, doc string) (out []string) {
-	t.Helper()
-	var list struct {
-		Findings []struct{ Code, Level, Object string }
-	}
-	if err := json.Unmarshal([]byte(doc), &list); err != nil {
-		t.Fatalf("not a document of findings: %v\n%s", err, doc)
-	}
-	for _, f := range list.Findings {
-		out = append(out, f.Level+" "+f.Code+" "+f.Object)
-	}
-	return out
 }
 
 // merged: two teams own one host, each keeps its subset in a rule of its own; callers of the cluster and of another get both.

@@ -1,4 +1,4 @@
-//go:build long || !tier
+//go:build long
 
 package e2e
 
@@ -10,9 +10,6 @@ import (
 	"isthmus.dev/isthmus/test/kit/loadgen"
 	"isthmus.dev/isthmus/test/kit/testbed"
 )
-
-// faultRate is the requests per second under a fault. BenchmarkFaults sends 200, which would overload a slow or busy machine.
-const faultRate = 40
 
 // TestSilentPeerIsAvoidedButNotCut freezes proxies under the mixed load, for 5 s and until the mesh gives up on them.
 // It is not parallel: other demos on the same CPUs would lengthen the pauses.

@@ -1,4 +1,4 @@
-//go:build smoke || !tier
+//go:build smoke
 
 package e2e
 

@@ -1,3 +1,5 @@
+//go:build e2e
+
 package e2e
 
 import (
@@ -21,9 +23,6 @@ import (
 
 	"isthmus.dev/isthmus/test/kit/testbed"
 )
-
-// roleEnv makes this test binary play another program: what a stranger would bring.
-const roleEnv = "ISTHMUS_E2E_ROLE"
 
 func TestMain(m *testing.M) {
 	testbed.Main()

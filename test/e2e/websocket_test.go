@@ -1,4 +1,4 @@
-//go:build long || !tier
+//go:build long
 
 package e2e
 
@@ -7,61 +7,13 @@ import (
 	"fmt"
 	"io"
 	"net"
-	"net/http"
 	"strings"
 	"sync"
 	"testing"
 	"time"
 
-	"github.com/miekg/dns"
 	"golang.org/x/net/websocket"
 )
-
-const (
-	// feedBytes is more than a slow client has read when the server's close reaches its proxy.
-	feedBytes    = 6 << 20
-	messageBytes = 16 << 10
-	closingPath  = "/closing"
-)
-
-// playWebSocket serves HTTP at some addresses. A WebSocket gets as many bytes as its first message says, and the server
-// closes it without waiting for the client, with a close frame only at closingPath. Outside the mesh, it also runs the name
-// server of playOutside.
-func playWebSocket(name string, addresses []string) error {
-	send := websocket.Handler(func(ws *websocket.Conn) {
-		ws.PayloadType = websocket.BinaryFrame
-		var size int
-		_ = websocket.JSON.Receive(ws, &size) // after an error, it sends nothing
-		for message := make([]byte, messageBytes); size > 0; size -= len(message) {
-			_, _ = ws.Write(message) // the client counts what arrives
-		}
-		if ws.Request().URL.Path == closingPath {
-			_ = ws.Close()
-		}
-	})
-	handler := http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		if r.Header.Get("Upgrade") != "" {
-			send.ServeHTTP(w, r)
-			return
-		}
-		_, _ = io.WriteString(w, name)
-	})
-	failed := make(chan error)
-	for _, address := range addresses {
-		l, err := net.Listen("tcp", address)
-		if err != nil {
-			return err
-		}
-		go func() { failed <- http.Serve(l, handler) }()
-	}
-	if name == "outside" {
-		go func() {
-			failed <- dns.ListenAndServe(fmt.Sprintf("%s:%d", outsideAddress, outsideNames), "udp", dns.HandlerFunc(serveOutsideDNS))
-		}()
-	}
-	fmt.Println("ready")
-	return <-failed
-}
 
 // feed is an open WebSocket of playWebSocket.
 type feed struct {

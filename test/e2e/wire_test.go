@@ -1,15 +1,13 @@
+//go:build e2e
+
 package e2e
 
 import (
 	"bytes"
 	"context"
 	"crypto/rand"
-	"errors"
 	"fmt"
-	"io"
 	"net"
-	"net/http"
-	"net/url"
 	"os"
 	"path/filepath"
 	"slices"
@@ -19,7 +17,6 @@ import (
 	"time"
 
 	"isthmus.dev/isthmus/demo/control"
-	"isthmus.dev/isthmus/demo/host"
 	"isthmus.dev/isthmus/demo/pcap"
 	"isthmus.dev/isthmus/mesh"
 )
@@ -146,20 +143,6 @@ func (d *demo) shout(t *testing.T, cluster, to, text string) {
 	}
 }
 
-// control speaks with the demo as its own commands do.
-func (d *demo) control(t *testing.T) control.Client {
-	t.Helper()
-	h, err := host.Locate(d.dir)
-	if err != nil {
-		t.Fatal(err)
-	}
-	c, err := h.Client()
-	if err != nil {
-		t.Fatal(err)
-	}
-	return c
-}
-
 // envoysCount compares what `demo call` says with the Envoys at both ends.
 func envoysCount(t *testing.T, d *demo) {
 	const n = 200
@@ -223,44 +206,6 @@ func (d *demo) counters(t *testing.T, service string) map[string]map[string]int 
 		t.Fatalf("no instances of %s in the demo's document", service)
 	}
 	return all
-}
-
-// envoyCounters asks the Envoy of a sidecar or gateway for the statistics that match filter.
-func (d *demo) envoyCounters(t *testing.T, c demoCluster, instance, filter string) map[string]int {
-	t.Helper()
-	text, err := envoyPage(c, instance, "/stats?filter="+url.QueryEscape(filter))
-	if err != nil {
-		t.Fatalf("statistics of %s/%s: %v", c.Name, instance, err)
-	}
-	counters := map[string]int{}
-	for line := range strings.Lines(string(text)) {
-		name, value, _ := strings.Cut(strings.TrimSpace(line), ": ")
-		if n, err := strconv.Atoi(value); err == nil { // a histogram is no number
-			counters[name] = n
-		}
-	}
-	return counters
-}
-
-// envoyPage asks the Envoy of a sidecar or gateway for a page of its admin.
-func envoyPage(c demoCluster, instance, page string) ([]byte, error) {
-	socket := filepath.Join(filepath.Dir(c.Admin), "proxy", instance, "agent.sock")
-	client := http.Client{Timeout: 10 * time.Second, Transport: &http.Transport{
-		DisableKeepAlives: true,
-		DialContext: func(ctx context.Context, _, _ string) (net.Conn, error) {
-			return (&net.Dialer{}).DialContext(ctx, "unix", socket)
-		},
-	}}
-	reply, err := client.Get("http://agent" + page)
-	if err != nil {
-		return nil, err
-	}
-	text, err := io.ReadAll(reply.Body)
-	err = errors.Join(err, reply.Body.Close())
-	if err == nil && reply.StatusCode != http.StatusOK {
-		err = fmt.Errorf("%s: %s", reply.Status, text)
-	}
-	return text, err
 }
 
 // everyReviewIs routes all of reviews to one version.
@@ -380,45 +325,6 @@ func sockets(t *testing.T, pid int) map[string]bool {
 		}
 	}
 	return inodes
-}
-
-// children are the processes that each process has started and that still run.
-func children(t *testing.T) map[int][]int {
-	t.Helper()
-	stats, err := filepath.Glob("/proc/[0-9]*/stat")
-	if err != nil {
-		t.Fatal(err)
-	}
-	started := map[int][]int{}
-	for _, path := range stats {
-		text, err := os.ReadFile(path)
-		if err != nil {
-			continue // it has ended
-		}
-		child, _ := strconv.Atoi(filepath.Base(filepath.Dir(path)))
-		f := strings.Fields(string(text[bytes.LastIndexByte(text, ')')+1:])) // the name before it may have blanks
-		parent, _ := strconv.Atoi(f[1])
-		started[parent] = append(started[parent], child)
-	}
-	return started
-}
-
-// family is a process and all it has started, and so on.
-func family(started map[int][]int, pid int) []int {
-	all := []int{pid}
-	for i := 0; i < len(all); i++ {
-		all = append(all, started[all[i]]...)
-	}
-	return all
-}
-
-func procFile(t *testing.T, pid int, name string) string {
-	t.Helper()
-	text, err := os.ReadFile(fmt.Sprintf("/proc/%d/%s", pid, name))
-	if err != nil {
-		t.Fatal(err)
-	}
-	return string(text)
 }
 
 // ownClusterOnly reads the command line and the environment of every process of every cluster, and looks at the demo's

@@ -1,3 +1,5 @@
+//go:build e2e
+
 package e2e
 
 import (
@@ -12,7 +14,6 @@ import (
 	"path/filepath"
 	"strconv"
 	"strings"
-	"sync"
 	"syscall"
 	"testing"
 	"time"
@@ -84,71 +85,6 @@ func playHTTP(role string, args []string) error {
 		default:
 		}
 	}
-}
-
-// stranger is a `workload run` that goes on.
-type stranger struct {
-	cmd  *exec.Cmd
-	done chan struct{}
-
-	mu  sync.Mutex // guards out
-	out bytes.Buffer
-}
-
-func (s *stranger) Write(b []byte) (int, error) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	return s.out.Write(b)
-}
-
-func (s *stranger) output() string {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	return s.out.String()
-}
-
-// end sends a signal and returns the exit code.
-func (s *stranger) end(t *testing.T, signal syscall.Signal) int {
-	t.Helper()
-	_ = s.cmd.Process.Signal(signal)
-	select {
-	case <-s.done:
-	case <-time.After(60 * time.Second):
-		_ = s.cmd.Process.Kill()
-		t.Errorf("workload run did not end within 60 s of %v\n%s", signal, s.output())
-		<-s.done
-	}
-	return s.cmd.ProcessState.ExitCode()
-}
-
-// workload starts `workload run` in a cluster, whose program plays a role if it is
-// this test's, and stops it when the test ends.
-func (d *demo) workload(t *testing.T, cluster, role string, args ...string) *stranger {
-	t.Helper()
-	s := &stranger{done: make(chan struct{})}
-	s.cmd = exec.Command(bin("isthmus"), append([]string{"--dir", d.dir, "--cluster", cluster, "workload", "run"}, args...)...)
-	s.cmd.Env = append(os.Environ(), roleEnv+"="+role)
-	s.cmd.Stdout, s.cmd.Stderr = s, s
-	if err := s.cmd.Start(); err != nil {
-		t.Fatal(err)
-	}
-	go func() {
-		defer close(s.done)
-		_ = s.cmd.Wait()
-	}()
-	t.Cleanup(func() { s.end(t, syscall.SIGTERM) })
-	return s
-}
-
-// says waits until a stranger has printed something.
-func (s *stranger) says(t *testing.T, text string) {
-	t.Helper()
-	eventually(t, 60*time.Second, func() string {
-		if out := s.output(); !strings.Contains(out, text) {
-			return fmt.Sprintf("no %q in %q", text, out)
-		}
-		return ""
-	})
 }
 
 // TestWorkload is `workload run` as whoever runs it meets it: what passes through,

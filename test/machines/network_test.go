@@ -1,3 +1,5 @@
+//go:build long
+
 // Package machines tests the Debian package on machines that run systemd, and wraps hack/machines, which provides them.
 // The tests need root. Run them with make test-machines.
 package machines

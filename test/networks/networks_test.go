@@ -1,3 +1,5 @@
+//go:build long
+
 // Package networks tests a federation of real control planes behind firewalls and an HTTP proxy, in network namespaces.
 package networks
 

@@ -1,3 +1,5 @@
+//go:build long
+
 // Package release tests what a user installs: make install in a fresh clone, and the archives and packages of make release.
 // It tests the last commit, not the working tree. Run it with make test-release.
 package release

@@ -1,3 +1,5 @@
+//go:build e2e
+
 package replicas
 
 import (
@@ -202,7 +204,7 @@ func killAtRandom(t *testing.T, set *replicaset.Set) (leaders int) {
 
 // TestSurvivesRandomKills checks that nothing that a replica acknowledged is lost. To repeat it with other victims:
 //
-//	go test ./test/replicas -run RandomKills -v -timeout 30m -seed 2
+//	go test ./test/replicas -tags e2e -run RandomKills -v -timeout 30m -seed 2
 func TestSurvivesRandomKills(t *testing.T) {
 	f := newFederation(t)
 	within, outbound, inbound := f.startLoads(faultRate)

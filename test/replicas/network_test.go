@@ -1,3 +1,5 @@
+//go:build e2e
+
 // Package replicas tests a control plane with three replicas on plain machines, with real etcd members, agents and Envoys.
 //
 // The tests run in namespaces of their own, where each process has a network namespace on a shared bridge.

@@ -1,3 +1,5 @@
+//go:build long
+
 // Package rootkey_test runs control planes whose root CA key is in a real Vault or in SoftHSM.
 package rootkey_test
 

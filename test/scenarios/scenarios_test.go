@@ -1,3 +1,5 @@
+//go:build e2e
+
 // Package scenarios runs generated scenarios on the demo, and judges them by the laws of package oracle.
 // test/README.md describes how to run, replay and extend them.
 package scenarios

@@ -1,3 +1,5 @@
+//go:build long
+
 // Package spire_test runs a cluster whose proxies have certificates of a real SPIRE server: make test-spire.
 package spire_test
 

@@ -1,3 +1,5 @@
+//go:build long
+
 // Package verifiers_test shows workloads' chains, and forged ones, to the TLS libraries of programs outside the mesh.
 package verifiers_test
 

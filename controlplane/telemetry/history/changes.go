@@ -15,7 +15,7 @@ import (
 )
 
 // This file reports what changed about a service in each cluster, and where its exporters' configurations differ.
-// It stores nothing: each report is computed from the snapshots of package past.
+// It stores nothing: each report is computed from the snapshots of a History.
 
 const (
 	maxChanges = 20

@@ -1,3 +1,5 @@
+//go:build integration
+
 package disruption_test
 
 // Envoy must accept whatever validation accepts. These tests are in this package because its examples use every field.

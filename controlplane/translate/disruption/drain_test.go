@@ -1,3 +1,5 @@
+//go:build integration
+
 package disruption_test
 
 import (
@@ -83,7 +85,7 @@ func baseState(t testing.TB, hosts ...mesh.Host) world.Folded {
 	return analyze.Applied(world.Folded{}.Apply(updates...), decode(t, string(documents)))
 }
 
-// keepsChains reports whether a proxy keeps every filter chain that can have connections. Unlike package drain, it works on
+// keepsChains reports whether a proxy keeps every filter chain that can have connections. Unlike Forecast, it works on
 // all that the proxy is served.
 func keepsChains(t *testing.T, before, after xds.State) bool {
 	t.Helper()

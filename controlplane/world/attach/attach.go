@@ -42,7 +42,7 @@ type State struct {
 	// Sets has the linked ListenerSets of each of our Gateways; see [State.LinkSets].
 	Sets   immutable.Map[mesh.ObjectName, []*rule.Gateway]
 	Routes immutable.Map[mesh.ObjectName, rule.Route]
-	// BackendTLS has the BackendTLSPolicies, which package backendtls links.
+	// BackendTLS has the BackendTLSPolicies, which package world links.
 	BackendTLS immutable.Map[mesh.ObjectName, rule.BackendTLS]
 	// Aliases are the ExternalName Services.
 	Aliases Aliases

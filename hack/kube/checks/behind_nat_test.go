@@ -1,13 +1,9 @@
-//go:build faults || !tier
+//go:build faults
 
 package checks
 
 import (
 	"errors"
-	"fmt"
-	"maps"
-	"os"
-	"os/exec"
 	"path/filepath"
 	"slices"
 	"strconv"
@@ -15,27 +11,7 @@ import (
 	"sync"
 	"testing"
 	"time"
-
-	"k8s.io/client-go/tools/clientcmd"
-
-	"isthmus.dev/isthmus/hack/kube/node"
 )
-
-// natPage needs three clusters of its own, so TestGuide does not run it.
-const natPage = "tasks/behind-nat.md"
-
-const natValues = `
-image: {registry: isthmus.local, tag: "1"}
-controlPlane: {replicas: 1}
-gateway: {replicas: 1, minReadySeconds: 1}
-edge: {enabled: false}
-`
-
-const natShop = `
-apiVersion: v1
-kind: Namespace
-metadata: {name: shop, labels: {isthmus.dev/inject: enabled}}
-`
 
 // natClient has curl, psql and pgbench in one container, and the HTTP load generator in another.
 const natClient = `
@@ -54,20 +30,6 @@ spec:
       - {name: echo, image: "isthmus.local/echo:1"}
 `
 
-const natService = `
-apiVersion: v1
-kind: Service
-metadata: {name: PROGRAM, namespace: shop}
-spec: {selector: {app: PROGRAM}, ports: [PORT]}
-`
-
-// natNginx responds in the format of the echo image, and with the client's identity at /identity.
-const natNginx = `echo 'daemon off; pid /tmp/pid; events {} http { access_log off; client_body_temp_path /tmp/1; proxy_temp_path /tmp/2;
-  fastcgi_temp_path /tmp/3; uwsgi_temp_path /tmp/4; scgi_temp_path /tmp/5; server { listen 8080;
-  location / { return 200 "{\"cluster\":\"shop-17\"}\n"; }
-  location /identity { return 200 "$http_x_forwarded_client_cert"; } } }' >/tmp/conf
-exec /usr/sbin/nginx -e stderr -c /tmp/conf`
-
 // natInserts adds 12 rows a second until /tmp/stop exists: 10 in two sessions, and 2 with a connection each. It prints the
 // latency of each in microseconds, counted from when it was due. SIGALRM ends pgbench as its -T does.
 const natInserts = `cd /tmp; echo 'insert into written values (1)' >sql
@@ -76,18 +38,6 @@ $bench -R 10 -c 2 postgres >&2 & lasting=$!
 $bench -R 2 -C postgres >&2 & short=$!
 until [ -e stop ]; do sleep 0.5; done
 kill -ALRM $lasting $short && wait $lasting && wait $short && cut -d' ' -f3 pgbench_log.*`
-
-const (
-	natURL      = "http://nginx.shop.svc.clusterset.local:8080/"
-	natDatabase = "postgres.shop.svc.clusterset.local"
-	natRate     = 25 // requests per second, of each method from each cluster
-)
-
-// natLab has the hub east, the member shop-17 that accepts no connections, and west.
-type natLab struct {
-	east, shop *cluster
-	callers    map[string]*cluster // east and west, by name
-}
 
 // TestBehindNAT runs the manual's page with a cluster that drops every inbound connection. The hub and a third cluster use its
 // nginx and PostgreSQL through a root CA rotation, and nginx through a restart of the hub's gateways. Nothing may fail.
@@ -154,73 +104,6 @@ func (l natLab) undeclared(t *testing.T) {
 	}
 	l.awaitPath(t, " "+own+"\n")
 	l.keepsIdentities(t)
-}
-
-// pageCommand prepares the files and the third context that the page expects.
-func (l natLab) pageCommand(t *testing.T, page string) *exec.Cmd {
-	t.Helper()
-	command, _ := pageCommand(t, page, "")
-	manifests := natShop
-	for _, p := range []struct{ name, command, port string }{
-		{"nginx", natNginx, "{name: http, port: 8080}"}, {"postgres", postgresServer, "{name: postgres, port: 5432}"},
-	} {
-		fill := strings.NewReplacer("PROGRAM", p.name, "COMMAND", quote(t, p.command), "PORT", p.port)
-		manifests += fill.Replace("---" + restrictedProgram + "---" + natService)
-	}
-	for name, text := range map[string]string{"values.yaml": natValues, "shop.yaml": manifests} {
-		if err := os.WriteFile(filepath.Join(command.Dir, name), []byte(text), 0o644); err != nil {
-			t.Fatal(err)
-		}
-	}
-	path := filepath.Join(command.Dir, "config")
-	config, err := clientcmd.LoadFromFile(path)
-	own, ownErr := clientcmd.LoadFromFile(l.shop.Kubeconfig)
-	if err := errors.Join(err, ownErr); err != nil {
-		t.Fatal(err)
-	}
-	config.Contexts["shop-17"] = own.Contexts[own.CurrentContext]
-	maps.Copy(config.Clusters, own.Clusters)
-	maps.Copy(config.AuthInfos, own.AuthInfos)
-	if err := clientcmd.WriteToFile(*config, path); err != nil {
-		t.Fatal(err)
-	}
-	return command
-}
-
-// dropInbound makes the nodes drop every packet from other clusters that is no reply, until the test ends. A node port that the
-// other cluster has reached before must then time out. The returned function checks that again.
-func (c *cluster) dropInbound(t *testing.T, other *cluster) (check func()) {
-	t.Helper()
-	ns := c.namespace(t)
-	c.kubectl(t, "-n", ns, "run", "open", "--image=isthmus.local/echo:1")
-	port := c.kubectl(t, "-n", ns, "expose", "pod", "open", "--type=NodePort", "--port=8080", "-o", "jsonpath={.spec.ports[0].nodePort}")
-	connect := func(address string) error {
-		_, err := kubelab("exec", "--name", other.lab, other.Name+"/"+other.Nodes[0].Name, "--",
-			"socat", "-u", "/dev/null", "TCP:"+address+":"+port+",connect-timeout=2")
-		return err
-	}
-	for _, n := range c.Nodes {
-		eventually(t, "the node port is open without the firewall", func() error { return connect(n.Link) })
-		nft := func(script string) {
-			if _, err := kubelab("exec", "--name", c.lab, c.Name+"/"+n.Name, "--", "nft", script); err != nil {
-				t.Error(err)
-			}
-		}
-		// The priority is after connection tracking, and before kube-proxy's DNAT.
-		nft(fmt.Sprintf(`add table inet inbound; add chain inet inbound block { type filter hook prerouting priority -150; };
-			add rule inet inbound block ct direction reply accept; add rule inet inbound block iifname %q drop`, node.LinkIface))
-		t.Cleanup(func() { nft("delete table inet inbound") })
-	}
-	check = func() {
-		t.Helper()
-		for _, n := range c.Nodes {
-			if err := connect(n.Link); err == nil || !strings.Contains(err.Error(), "timed out") {
-				t.Fatalf("connect to %s through its firewall: got %v, want a timeout", n.Name, err)
-			}
-		}
-	}
-	check()
-	return check
 }
 
 // keepsIdentities checks that nginx sees each client's identity, and not the hub's.

@@ -1,4 +1,4 @@
-//go:build faults || !tier
+//go:build faults
 
 package checks
 

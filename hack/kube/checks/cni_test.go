@@ -1,4 +1,4 @@
-//go:build install || !tier
+//go:build install
 
 package checks
 
@@ -12,46 +12,6 @@ import (
 	core "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 )
-
-const (
-	cniConfig   = "/etc/cni/net.d/10-pods.conflist"
-	cniSelector = "app.kubernetes.io/name=isthmus,app.kubernetes.io/component=cni"
-)
-
-// restrictedPod meets the Pod Security level restricted.
-const restrictedPod = `
-apiVersion: v1
-kind: Pod
-metadata:
-  name: PODNAME
-  namespace: NS
-  labels: {app: PODNAME, isthmus.dev/inject: INJECT}
-  annotations: {ANNOTATIONS}
-spec:
-  nodeName: NODENAME
-  terminationGracePeriodSeconds: 0
-  securityContext: {runAsNonRoot: true, runAsUser: 1000, seccompProfile: {type: RuntimeDefault}}
-  containers:
-  - {name: app, PROGRAM, securityContext: {allowPrivilegeEscalation: false, capabilities: {drop: [ALL]}}}
-`
-
-const strictServer = `
-apiVersion: v1
-kind: Service
-metadata: {name: server, namespace: NS}
-spec: {selector: {app: server}, ports: [{name: http, port: 80, targetPort: 8080}]}
----
-apiVersion: security.istio.io/v1
-kind: PeerAuthentication
-metadata: {name: default, namespace: NS}
-spec: {mtls: {mode: STRICT}}
-`
-
-// cniLab is a restricted namespace whose pods run on one node.
-type cniLab struct {
-	*cluster
-	ns, node string
-}
 
 func (l cniLab) onNode(t testing.TB, line string) string {
 	t.Helper()
@@ -69,15 +29,6 @@ func (l cniLab) cniFiles(t testing.TB) string {
 
 func (l cniLab) chained(t testing.TB) error {
 	return wants(l.onNode(t, "cat "+cniConfig), nil, `"isthmus-cni"`)
-}
-
-func (l cniLab) start(t testing.TB, name, inject string) {
-	program := `image: "isthmus.local/tools:1", command: [sleep, infinity]`
-	if name == "server" {
-		program = `image: "isthmus.local/echo:1"`
-	}
-	l.apply(t, l.ns, restrictedPod, "PODNAME", name, "INJECT", inject, "NODENAME", l.node, "PROGRAM", program,
-		"ANNOTATIONS", l.either(`isthmus.dev/preserve-source: "true"`, ""))
 }
 
 func (l cniLab) pod(t testing.TB, name string) *core.Pod {
@@ -105,24 +56,6 @@ func (l cniLab) startsWithoutWaiting(t *testing.T, name string) {
 	if log := l.kubectl(t, "-n", l.ns, "logs", name, "-c", "isthmus-init"); log != "" {
 		t.Errorf("the init container of %s waited:\n%s", name, log)
 	}
-}
-
-// awaitAgents waits until the node has the given number of agents, all ready.
-func (l cniLab) awaitAgents(t testing.TB, want int) {
-	t.Helper()
-	eventually(t, "node agents", func() error {
-		pods, err := l.typed.CoreV1().Pods("kube-system").List(context.Background(), metav1.ListOptions{LabelSelector: cniSelector, FieldSelector: "spec.nodeName=" + l.node})
-		if err != nil {
-			return err
-		}
-		if len(pods.Items) != want {
-			return fmt.Errorf("got %d, want %d", len(pods.Items), want)
-		}
-		if want == 0 {
-			return nil
-		}
-		return podReady(&pods.Items[0])
-	})
 }
 
 // pauseAgents takes the agents off the nodes, and leaves their DaemonSet.

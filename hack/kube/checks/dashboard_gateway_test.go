@@ -1,4 +1,4 @@
-//go:build gateways || !tier
+//go:build gateways
 
 package checks
 
@@ -12,8 +12,6 @@ import (
 
 // The dashboard's host, and that of a stand-in for an OIDC provider, which the gateway serves itself.
 const dashboardHost, issuerHost = "mesh.example.com", "isthmus-ingressgateway.isthmus-system.svc.cluster.local"
-
-const dashboardPage = "tasks/dashboard-shared.md"
 
 const issuerRoutes = `
 apiVersion: networking.istio.io/v1

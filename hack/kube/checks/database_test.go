@@ -1,3 +1,5 @@
+//go:build named
+
 package checks
 
 import (
@@ -17,9 +19,6 @@ import (
 	"testing"
 	"time"
 )
-
-// databasePage needs MongoDB and a link to cut, so TestGuide does not run it.
-const databasePage = "tasks/database.md"
 
 const databaseImage = "isthmus.local/mongodb:1"
 
@@ -113,13 +112,6 @@ func installForDatabase(t *testing.T, east, west *cluster) {
 		c.apply(t, "shop", "apiVersion: v1\nkind: Namespace\nmetadata: {name: shop, labels: {isthmus.dev/inject: enabled}}")
 	}
 	west.apply(t, "shop", unreadyMember)
-}
-
-func unless(holds bool, format string, args ...any) error {
-	if holds {
-		return nil
-	}
-	return fmt.Errorf(format, args...)
 }
 
 // database observes the page's replica set from east.

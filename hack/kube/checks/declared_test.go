@@ -1,4 +1,4 @@
-//go:build install || !tier
+//go:build install
 
 package checks
 
@@ -8,7 +8,6 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
-	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -76,46 +75,9 @@ func TestDeclaredJoin(t *testing.T) {
 	t.Run("API server gaps change no leader", func(t *testing.T) { leaderSurvivesGaps(t, east) })
 }
 
-// installDeclared installs Isthmus with further values until the test ends.
-func (c *cluster) installDeclared(t *testing.T, values string, args ...string) {
-	t.Helper()
-	t.Cleanup(func() {
-		if _, err := c.tryIsthmus(t, "", "uninstall", "--purge", "--yes", "--timeout", "2m"); err != nil {
-			t.Error(err)
-		}
-		c.kubectl(t, "-n", system, "delete", "secret", "join", "--ignore-not-found")
-	})
-	c.diagnoseOnFailure(t)
-	c.isthmus(t, "", slices.Concat([]string{"install", "--set", values + ",gateway.replicas=1,edge.replicas=1,edge.deregistrationDelay=0s,gateway.deregistrationDelay=0s"}, images, args)...)
-}
-
 func (c *cluster) putJoinToken(t *testing.T, token string) {
 	t.Helper()
 	c.apply(t, system, "{apiVersion: v1, kind: Secret, metadata: {name: join, namespace: NS}, stringData: {token: TOKEN}}", "TOKEN", quote(t, token))
-}
-
-// awaitCheck waits for a result of isthmus check. An empty status means that the check is absent.
-func (c *cluster) awaitCheck(t *testing.T, id, status, message string) {
-	t.Helper()
-	eventually(t, "check "+id+" in "+c.Name, func() error {
-		out, failed := c.tryIsthmus(t, "", "check", "-o", "json")
-		var doc struct {
-			Checks []struct{ ID, Status, Message string }
-		}
-		if err := json.Unmarshal([]byte(out), &doc); err != nil || len(doc.Checks) < 2 {
-			return errors.Join(errors.New("no results: "+out), err, failed)
-		}
-		var gotStatus, gotMessage string
-		for _, check := range doc.Checks {
-			if check.ID == id {
-				gotStatus, gotMessage = check.Status, check.Message
-			}
-		}
-		if gotStatus != status || !strings.Contains(gotMessage, message) {
-			return fmt.Errorf("got %q %q, want %q with %q", gotStatus, gotMessage, status, message)
-		}
-		return nil
-	})
 }
 
 func firstBackup(t *testing.T, c *cluster) {

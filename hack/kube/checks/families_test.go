@@ -1,52 +1,18 @@
+//go:build named
+
 package checks
 
 import (
 	"cmp"
 	"fmt"
-	"net"
 	"net/netip"
 	"slices"
-	"strconv"
 	"strings"
 	"testing"
 
 	"isthmus.dev/isthmus/hack/kube/balancer"
 	"isthmus.dev/isthmus/hack/kube/plan"
 )
-
-// family is the cluster's primary one.
-func (c *cluster) family() plan.Family { return c.Stack.Families()[0] }
-
-// either returns the text for the cluster's primary family.
-func (c *cluster) either(ipv4, ipv6 string) string {
-	if c.family() == plan.IPv4 {
-		return ipv4
-	}
-	return ipv6
-}
-
-// record is the DNS record type of the cluster's primary family.
-func (c *cluster) record() string { return c.either("A", "AAAA") }
-
-// isVIP reports whether an address is one of the virtual IPs that the cluster's sidecars resolve.
-func (c *cluster) isVIP(address string) bool {
-	return strings.HasPrefix(address, c.either("240.", "2001:2::f0f"))
-}
-
-func hostPort[P int | int32](host string, port P) string {
-	return net.JoinHostPort(host, strconv.Itoa(int(port)))
-}
-
-// dashed spells an address as a DNS label, as Kubernetes does.
-func dashed(address string) string { return strings.NewReplacer(".", "-", ":", "-").Replace(address) }
-
-// meetingPoint returns the flags of isthmus install that let gateways of different primary families reach each other.
-func meetingPoint(a, b *cluster) []string {
-	if a.family() == b.family() {
-		return nil
-	}
-	return []string{"--set", "gateway.annotations." + strings.ReplaceAll(balancer.DualStackAnnotation, ".", `\.`) + "=dualstack"}
-}
 
 // familyServices are in front of the pod web-0. The last one has a dual-stack load balancer.
 const familyServices = `

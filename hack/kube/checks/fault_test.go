@@ -1,4 +1,4 @@
-//go:build lab || !tier
+//go:build lab
 
 package checks
 
@@ -15,14 +15,6 @@ import (
 
 	"isthmus.dev/isthmus/hack/kube/lab"
 )
-
-// fault does one of the lab's to the cluster, or to a node of it.
-func (c *cluster) fault(t testing.TB, action string, node ...string) {
-	t.Helper()
-	if _, err := kubelab("fault", "--name", c.lab, action, strings.Join(append([]string{c.Name}, node...), "/")); err != nil {
-		t.Fatal(err)
-	}
-}
 
 // Pods reach the other cluster's NodePort and load balancer though both have the same pod network; a cut link stops
 // that and nothing inside either cluster.

@@ -1,4 +1,4 @@
-//go:build install || !tier
+//go:build install
 
 package checks
 
@@ -9,7 +9,6 @@ import (
 	"net/http"
 	"net/url"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"strings"
 	"testing"
@@ -71,39 +70,12 @@ metadata: {name: web, namespace: default}
 spec: {hosts: [web.example.com], gateways: [web], http: [{route: [{destination: {host: web}}]}]}
 `
 
-// terminal runs command lines as a user types them, with only a current kubeconfig context and a registry.
-type terminal struct {
-	dir string
-	env []string
-}
-
 func newTerminal(t *testing.T, c *cluster) terminal {
 	dir := t.TempDir()
 	return terminal{dir, []string{
 		"PATH=" + writePageCommands(t, filepath.Join(dir, "bin"), "") + ":" + os.Getenv("PATH"),
 		"HOME=" + dir, "KUBECONFIG=" + c.Kubeconfig, "ISTHMUS_REGISTRY=isthmus.local", "ISTHMUS_TAG=1",
 	}}
-}
-
-func (term terminal) command(ctx context.Context, line string) *exec.Cmd {
-	command := exec.CommandContext(ctx, "bash", "-o", "pipefail", "-c", line)
-	command.Dir, command.Env = term.dir, term.env
-	return command
-}
-
-// run fails the test unless the line succeeds and prints all wanted texts.
-func (term terminal) run(t *testing.T, line string, wanted ...string) {
-	t.Helper()
-	out, err := term.command(t.Context(), line).CombinedOutput()
-	t.Logf("$ %s\n%s", line, out)
-	if err != nil {
-		t.Fatalf("%s: %v", line, err)
-	}
-	for _, want := range wanted {
-		if !strings.Contains(string(out), want) {
-			t.Errorf("%s: the output lacks %q", line, want)
-		}
-	}
 }
 
 // open runs a command that prints a URL and serves it. It checks the URL's path and the page.

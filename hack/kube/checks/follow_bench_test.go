@@ -1,3 +1,5 @@
+//go:build named
+
 package checks
 
 import (
@@ -19,24 +21,6 @@ const (
 	// settled is when pods that have started take no processor any more.
 	settled = 15 * time.Second
 )
-
-const followed = `
-apiVersion: v1
-kind: Namespace
-metadata: {name: NS, labels: {isthmus.dev/inject: enabled}}
----
-apiVersion: v1
-kind: Service
-metadata: {name: moving, namespace: NS}
-spec: {ports: [{name: http, port: 80}]}
----
-apiVersion: discovery.k8s.io/v1
-kind: EndpointSlice
-metadata: {name: moving, namespace: NS, labels: {kubernetes.io/service-name: moving}}
-addressType: IPv4
-ports: [{name: http, port: 8080}]
-endpoints: [{addresses: [10.99.0.1]}]
-`
 
 const follower = `
 apiVersion: v1
@@ -148,9 +132,4 @@ func (c *cluster) acknowledged(b *testing.B) map[string][]time.Time {
 		b.Fatalf("the log has acknowledgements of %d followers, want %d", len(out), followers)
 	}
 	return out
-}
-
-// percentile is in milliseconds, by nearest rank.
-func percentile(all []time.Duration, p int) float64 {
-	return slices.Sorted(slices.Values(all))[(len(all)*p+99)/100-1].Seconds() * 1000
 }

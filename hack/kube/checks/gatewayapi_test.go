@@ -1,4 +1,4 @@
-//go:build gateways || !tier
+//go:build gateways
 
 package checks
 
@@ -62,20 +62,6 @@ func TestGatewayAPI(t *testing.T) {
 	t.Run("rollout", l.rollout)
 	t.Run("status writes", l.statusWrites)
 	t.Run("deleted while it drains", l.deletedWhileDraining)
-}
-
-func (n mcsNamespace) put(t *testing.T, kind, name, spec string) {
-	t.Helper()
-	n.applyGateways(t, n.ns, fmt.Sprintf("apiVersion: gateway.networking.k8s.io/v1\nkind: %s\nmetadata: {name: %s, namespace: NS}\nspec: %s\n", kind, name, spec))
-}
-
-// reports waits until a JSONPath of an object contains want.
-func (n mcsNamespace) reports(t *testing.T, object, path, want string) {
-	t.Helper()
-	eventually(t, object+" "+path, func() error {
-		out, err := kubelab("kubectl", "--name", n.lab, n.Name, "--", "-n", n.ns, "get", object, "-o", "jsonpath=<"+path+">")
-		return wants(out, err, want)
-	})
 }
 
 const routeReasons = "{.status.parents[*].conditions[*].reason}"

@@ -1,3 +1,5 @@
+//go:build named
+
 package checks
 
 import (
@@ -11,9 +13,6 @@ import (
 
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 )
-
-// gitOpsPage needs three clusters of its own, so TestGuide does not run it.
-const gitOpsPage = "tasks/gitops.md"
 
 const exportOwnService = `
 apiVersion: multicluster.x-k8s.io/v1alpha1

@@ -1,3 +1,5 @@
+//go:build named
+
 package checks
 
 import (
@@ -150,19 +152,6 @@ func withoutNamespace(t *testing.T, east *cluster, alerts prometheus) {
 		return err
 	})
 	east.green(t)
-}
-
-func writerLog(t *testing.T, east *cluster) string {
-	return east.kubectl(t, "-n", "shop", "logs", "writer", "-c", "program", "--timestamps")
-}
-
-func awaitWrites(t *testing.T, east *cluster) {
-	t.Helper()
-	before := strings.Count(writerLog(t, east), "acknowledged")
-	eventually(t, "the writer writes", func() error {
-		log := writerLog(t, east)
-		return unless(strings.Count(log, "acknowledged") >= before+10, "%s", log[max(0, len(log)-1000):])
-	})
 }
 
 // verifyWrites compares the writer's log with both databases. The writer prints a line for each result, so a gap is a hang.

@@ -1,20 +1,12 @@
-//go:build gateways || !tier
+//go:build gateways
 
 package checks
 
 import (
-	"crypto"
-	"crypto/ecdsa"
-	"crypto/elliptic"
-	"crypto/rand"
-	"crypto/rsa"
 	"crypto/x509"
-	"crypto/x509/pkix"
 	"encoding/pem"
 	"errors"
 	"fmt"
-	"math/big"
-	"os"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -192,15 +184,6 @@ spec:
   workloadSelector: {matchLabels: {istio: egressgateway}}
   trafficPolicy: {portLevelSettings: [{port: {number: 443}, tls: {mode: MUTUAL, credentialName: partner-client}}]}
 `
-
-// edgeTest is the state that the subtests of TestIngress share.
-type edgeTest struct {
-	east         *cluster
-	dir          string
-	ca           *x509.Certificate
-	caKey        crypto.Signer
-	shared, team string // the gateways' addresses
-}
 
 // TestIngress serves the seed's Gateway to a client outside two clusters, then adds a team's gateway and an egress gateway.
 func TestIngress(t *testing.T) {
@@ -381,16 +364,6 @@ spec:
 	}
 }
 
-// applyGateways is apply for documents that include a Gateway, whose plural apply would guess wrong.
-func (c *cluster) applyGateways(t *testing.T, ns, text string, values ...string) {
-	t.Helper()
-	file := filepath.Join(t.TempDir(), "objects.yaml")
-	if err := os.WriteFile(file, []byte(strings.NewReplacer(append([]string{"NS", ns}, values...)...).Replace(text)), 0o600); err != nil {
-		t.Fatal(err)
-	}
-	c.kubectl(t, "apply", "-f", file)
-}
-
 func seedFile(t *testing.T, name string) string {
 	t.Helper()
 	path, err := filepath.Abs(filepath.Join("..", "..", "..", "test", "e2e", "testdata", name+".yaml"))
@@ -398,22 +371,6 @@ func seedFile(t *testing.T, name string) string {
 		t.Fatal(err)
 	}
 	return path
-}
-
-func (c *cluster) balancerAddress(t *testing.T, ns, service string) (address string) {
-	t.Helper()
-	eventually(t, "an address for "+service, func() error {
-		s, err := c.typed.CoreV1().Services(ns).Get(t.Context(), service, metav1.GetOptions{})
-		if err != nil {
-			return err
-		}
-		if len(s.Status.LoadBalancer.Ingress) == 0 {
-			return errors.New("none yet")
-		}
-		address = s.Status.LoadBalancer.Ingress[0].IP
-		return nil
-	})
-	return address
 }
 
 // putSecret replaces the data of a Secret, or creates it.
@@ -475,59 +432,4 @@ func (e *edgeTest) presents(t *testing.T, address, host string, serial int64) {
 		}
 		return err
 	})
-}
-
-func (e *edgeTest) file(name string) string { return filepath.Join(e.dir, name) }
-
-func certificatePEM(der []byte) []byte {
-	return pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: der})
-}
-
-func (e *edgeTest) newCA(t *testing.T) {
-	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
-	if err != nil {
-		t.Fatal(err)
-	}
-	template := &x509.Certificate{
-		SerialNumber: big.NewInt(100), Subject: pkix.Name{CommonName: "test CA"}, NotBefore: time.Now().Add(-time.Hour), NotAfter: time.Now().AddDate(1, 0, 0),
-		IsCA: true, BasicConstraintsValid: true, KeyUsage: x509.KeyUsageCertSign,
-	}
-	der, err := x509.CreateCertificate(rand.Reader, template, template, key.Public(), key)
-	if err == nil {
-		e.caKey = key
-		e.ca, err = x509.ParseCertificate(der)
-	}
-	if err := errors.Join(err, os.WriteFile(e.file("ca.crt"), certificatePEM(der), 0o600)); err != nil {
-		t.Fatal(err)
-	}
-}
-
-// issue writes NAME.crt and NAME.key, and returns the data that cert-manager would put into their Secret.
-func (e *edgeTest) issue(t *testing.T, name string, serial int64, withRSA bool, hosts ...string) map[string][]byte {
-	t.Helper()
-	var key crypto.Signer
-	var block pem.Block
-	if withRSA {
-		private, err := rsa.GenerateKey(rand.Reader, 2048)
-		if err != nil {
-			t.Fatal(err)
-		}
-		key, block = private, pem.Block{Type: "RSA PRIVATE KEY", Bytes: x509.MarshalPKCS1PrivateKey(private)}
-	} else {
-		private, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
-		if err != nil {
-			t.Fatal(err)
-		}
-		key, block.Type = private, "PRIVATE KEY"
-		if block.Bytes, err = x509.MarshalPKCS8PrivateKey(private); err != nil {
-			t.Fatal(err)
-		}
-	}
-	template := &x509.Certificate{SerialNumber: big.NewInt(serial), Subject: pkix.Name{CommonName: hosts[0]}, DNSNames: hosts, NotBefore: time.Now().Add(-time.Hour), NotAfter: time.Now().AddDate(0, 1, 0)}
-	der, err := x509.CreateCertificate(rand.Reader, template, e.ca, key.Public(), e.caKey)
-	data := map[string][]byte{"tls.crt": certificatePEM(der), "tls.key": pem.EncodeToMemory(&block), "ca.crt": certificatePEM(e.ca.Raw)}
-	if err := errors.Join(err, os.WriteFile(e.file(name+".crt"), data["tls.crt"], 0o600), os.WriteFile(e.file(name+".key"), data["tls.key"], 0o600)); err != nil {
-		t.Fatal(err)
-	}
-	return data
 }

@@ -1,134 +1,17 @@
-//go:build install || !tier
+//go:build install
 
 package checks
 
 import (
-	"bytes"
-	"context"
 	"encoding/json"
-	"fmt"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"regexp"
 	"strings"
 	"sync"
 	"testing"
 	"time"
-
-	apierrors "k8s.io/apimachinery/pkg/api/errors"
-	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 )
-
-// isthmus runs the product's command against a cluster, as a person would, and returns what it printed.
-func (c *cluster) isthmus(t testing.TB, input string, args ...string) string {
-	t.Helper()
-	out, err := c.tryIsthmus(t, input, args...)
-	if err != nil {
-		t.Fatal(err)
-	}
-	return out
-}
-
-func (c *cluster) tryIsthmus(t testing.TB, input string, args ...string) (string, error) {
-	t.Helper()
-	command := c.command(t, input, args...)
-	var out, problems bytes.Buffer
-	command.Stdout, command.Stderr = &out, &problems
-	if err := command.Run(); err != nil {
-		return out.String(), fmt.Errorf("%v: %w\n%s", command.Args, err, problems.String())
-	}
-	return out.String(), nil
-}
-
-func (c *cluster) command(t testing.TB, input string, args ...string) *exec.Cmd {
-	command := exec.Command(os.Getenv("ISTHMUS"), append([]string{"--kubeconfig", c.Kubeconfig}, args...)...)
-	command.Dir, command.Stdin = t.TempDir(), strings.NewReader(input)
-	return command
-}
-
-// images are those of the checks: nothing is fetched.
-var images = []string{"--set", "image.registry=isthmus.local,image.tag=1", "--timeout", "2m"}
-
-// shop is what each cluster has of an application: a caller, and a server of every protocol behind three Services.
-// The probes wait 5 s, because with the default of 1 s a stall of 3 s on a busy machine restarts the server and the load in its pod.
-const shop = `
-apiVersion: v1
-kind: Namespace
-metadata: {name: shop, labels: {isthmus.dev/inject: enabled}}
----
-apiVersion: apps/v1
-kind: Deployment
-metadata: {name: reviews, namespace: shop}
-spec:
-  replicas: 2
-  selector: {matchLabels: {app: reviews}}
-  template:
-    metadata: {labels: {app: reviews}}
-    spec:
-      terminationGracePeriodSeconds: 1
-      containers:
-      - name: echo
-        image: isthmus.local/echo:1
-        env:
-        - {name: CLUSTER, value: CLUSTERNAME}
-        - {name: POD, valueFrom: {fieldRef: {fieldPath: metadata.name}}}
-        readinessProbe: {httpGet: {path: /, port: 8080}, periodSeconds: 1, timeoutSeconds: 5}
-        livenessProbe: {grpc: {port: 9090}, periodSeconds: 1, timeoutSeconds: 5}
-        startupProbe: {tcpSocket: {port: 7000}, periodSeconds: 1}
----
-apiVersion: v1
-kind: Service
-metadata: {name: reviews, namespace: shop}
-spec: {selector: {app: reviews}, ports: [{name: http, port: 80, targetPort: 8080}, {name: grpc, port: 9090}, {name: tcp, port: 7000}]}
----
-apiVersion: v1
-kind: Service
-metadata: {name: ratings, namespace: shop}
-spec: {selector: {app: reviews}, ports: [{name: http, port: 80, targetPort: 8080}, {name: grpc, port: 9090}, {name: tcp, port: 7000}]}
----
-apiVersion: v1
-kind: Service
-metadata: {name: payroll, namespace: shop}
-spec: {selector: {app: reviews}, ports: [{name: http, port: 80, targetPort: 8080}]}
----
-apiVersion: apps/v1
-kind: StatefulSet
-metadata: {name: db, namespace: shop}
-spec:
-  serviceName: db
-  replicas: 2
-  podManagementPolicy: Parallel
-  selector: {matchLabels: {app: db}}
-  template:
-    metadata: {labels: {app: db}}
-    spec:
-      terminationGracePeriodSeconds: 1
-      containers:
-      - name: echo
-        image: isthmus.local/echo:1
-        env: [{name: POD, valueFrom: {fieldRef: {fieldPath: metadata.name}}}]
-        readinessProbe: {httpGet: {path: /, port: 8080}, periodSeconds: 1}
----
-apiVersion: v1
-kind: Service
-metadata: {name: db, namespace: shop}
-spec: {clusterIP: None, selector: {app: db}, ports: [{name: http, port: 8080}, {name: tcp, port: 7000}]}
----
-apiVersion: v1
-kind: Pod
-metadata: {name: tools, namespace: shop, labels: {app: tools}}
-spec:
-  terminationGracePeriodSeconds: 0
-  containers: [{name: tools, image: "isthmus.local/tools:1", command: [sleep, infinity]}]
-`
-
-// calls reach a host by each protocol, and print what the server says of itself.
-var calls = map[string]string{
-	"http": `curl -sSf -m 5 http://HOST/`,
-	"grpc": `printf '\0\0\0\0\0' | curl -sSf -m 5 --http2-prior-knowledge -H 'content-type: application/grpc' -H 'te: trailers' --data-binary @- http://HOST:9090/isthmus.echo.v1.Echo/Call | tr -cd 'a-z0-9'`,
-	"tcp":  `sleep 0.3 | nc -N -w 3 HOST 7000`, // the server speaks first
-}
 
 // TestInstall: four commands, and pods of three clusters call each other; afterwards nothing is left.
 func TestInstall(t *testing.T) {
@@ -237,37 +120,6 @@ func purge(t *testing.T) {
 	}
 }
 
-// gateways are the flags of a join that say where the node port of the gateways is reached: a lab's nodes do not know their addresses on
-// the link.
-func (c *cluster) gateways(t testing.TB) (flags []string) {
-	t.Helper()
-	s, err := c.typed.CoreV1().Services("isthmus-system").Get(t.Context(), "isthmus-gateway", metav1.GetOptions{})
-	if err != nil {
-		t.Fatal(err)
-	}
-	for _, n := range c.Nodes {
-		flags = append(flags, "--gateway", hostPort(n.Link, s.Spec.Ports[0].NodePort))
-	}
-	return flags
-}
-
-// running waits until the application's pods are ready.
-func (c *cluster) running(t testing.TB) {
-	t.Helper()
-	c.ready(t, "shop", "tools")
-	eventually(t, "the application is available", func() error {
-		d, err := c.typed.AppsV1().Deployments("shop").Get(t.Context(), "reviews", metav1.GetOptions{})
-		if err != nil {
-			return err
-		}
-		s, err := c.typed.AppsV1().StatefulSets("shop").Get(t.Context(), "db", metav1.GetOptions{})
-		if err == nil && (d.Status.AvailableReplicas != 2 || s.Status.AvailableReplicas != 2) {
-			err = fmt.Errorf("available %d of reviews and %d of db, 2 each are wanted", d.Status.AvailableReplicas, s.Status.AvailableReplicas)
-		}
-		return err
-	})
-}
-
 // balanced: requests over one connection reach every pod of the other cluster.
 func balanced(t *testing.T, c *cluster) {
 	out, err := c.exec(t, spdyStreams, "shop", "tools/tools", "", "sh", "-c", `for i in $(seq 40); do curl -sSf -m 5 http://reviews.shop.svc.clusterset.local/; done`)
@@ -293,27 +145,6 @@ func closed(t *testing.T, from, to *cluster) {
 		if out, err := from.exec(t, spdyStreams, "shop", "tools/tools", "", "curl", "-skS", "-m", "3", "--connect-to", "::"+at, "https://"+name+".shop.svc.clusterset.local/"); err == nil {
 			t.Errorf("a stranger gets an answer from %s: %s", name, out)
 		}
-	}
-}
-
-// leavesNothing: after a purge the cluster has nothing that install or the control plane has made.
-func (c *cluster) leavesNothing(t *testing.T) {
-	t.Helper()
-	if _, err := c.typed.CoreV1().Namespaces().Get(context.Background(), "isthmus-system", metav1.GetOptions{}); !apierrors.IsNotFound(err) {
-		t.Errorf("%s: namespace isthmus-system: %v", c.Name, err)
-	}
-	out, err := kubelab("kubectl", "--name", labName, c.Name, "--", "get", "clusterroles,clusterrolebindings,mutatingwebhookconfigurations,validatingwebhookconfigurations,configmaps", "-A", "-o", "name")
-	if err != nil {
-		t.Fatal(err)
-	}
-	for _, name := range strings.Fields(out) {
-		if strings.Contains(name, "isthmus") {
-			t.Errorf("%s is left in %s", name, c.Name)
-		}
-	}
-	out, err = kubelab("kubectl", "--name", labName, c.Name, "--", "get", "crd", "-l", "app.kubernetes.io/managed-by=isthmus-install", "-o", "name")
-	if err != nil || out != "" {
-		t.Errorf("%s has definitions of APIs that install has made: %s%v", c.Name, out, err)
 	}
 }
 

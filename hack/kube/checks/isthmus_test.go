@@ -1,4 +1,4 @@
-//go:build guides || !tier
+//go:build guides
 
 package checks
 

@@ -1,3 +1,5 @@
+//go:build named
+
 package checks
 
 import (
@@ -14,9 +16,6 @@ import (
 	"k8s.io/client-go/tools/clientcmd"
 	"k8s.io/client-go/tools/clientcmd/api"
 )
-
-// primariesPage needs two clusters with real Istio, so TestGuide does not run it.
-const primariesPage = "from-istio-multicluster.md"
 
 const primaryObjects = `---
 {apiVersion: v1, kind: Namespace, metadata: {name: front, labels: {istio.io/rev: stable}}}

@@ -1,9 +1,8 @@
-//go:build guides || !tier
+//go:build guides
 
 package checks
 
 import (
-	"bufio"
 	"bytes"
 	"encoding/json"
 	"errors"
@@ -11,7 +10,6 @@ import (
 	"io"
 	"os"
 	"os/exec"
-	"path/filepath"
 	"testing"
 )
 
@@ -100,34 +98,6 @@ func TestMoveFromIstio(t *testing.T) {
 			ends[len(ends)-1-i]()
 		}
 	})
-}
-
-// runWithCheckpoints starts a page. The function that it returns waits for the page's next checkpoint, and acts there.
-func runWithCheckpoints(t *testing.T, command *exec.Cmd) func(name string, do func()) {
-	t.Helper()
-	reached, reach, err := os.Pipe()
-	resumed, resume, err2 := os.Pipe()
-	command.Env, command.ExtraFiles = append(command.Env, "MANUAL_PATIENCE=300"), []*os.File{reach, resumed}
-	written := os.WriteFile(filepath.Join(command.Dir, "bin", "checkpoint"), []byte(checkpointCommand), 0o755)
-	if err := errors.Join(err, err2, written, command.Start(), reach.Close(), resumed.Close()); err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() {
-		_ = errors.Join(resume.Close(), command.Wait(), reached.Close()) // a page that failed has missed a checkpoint
-		out, err := os.ReadFile(filepath.Join(command.Dir, "log"))
-		t.Logf("%s%v", out, err)
-	})
-	checkpoints := bufio.NewScanner(reached)
-	return func(name string, do func()) {
-		t.Helper()
-		if !checkpoints.Scan() || checkpoints.Text() != name {
-			t.Fatalf("the page did not reach the checkpoint %s", name)
-		}
-		do()
-		if _, err := fmt.Fprintln(resume); err != nil {
-			t.Fatal(err)
-		}
-	}
 }
 
 // loadDuringMove starts a load. An allowed client must reach three pods: Istio's, ours, and Istio's again.

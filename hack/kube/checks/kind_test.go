@@ -1,3 +1,5 @@
+//go:build named
+
 package checks
 
 import (
@@ -6,8 +8,6 @@ import (
 	"path/filepath"
 	"testing"
 )
-
-const kindPage = "kind.md"
 
 // labKind and labDocker stand in for kind and Docker. A "new" cluster is one of the lab's, and a file in $NODES is its container.
 const (

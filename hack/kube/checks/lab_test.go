@@ -274,7 +274,7 @@ func eventually(t testing.TB, what string, try func() error) {
 			return
 		}
 		if time.Now().After(deadline) {
-			t.Fatalf("%s: not within %v: %v\nrerun: make kubelab && cd hack/kube && KUBELAB=$PWD/../../bin/kubelab ISTHMUS=$PWD/../../bin/isthmus go test ./checks -run '%s'", what, patience, err, t.Name())
+			t.Fatalf("%s: not within %v: %v\nrerun: make kubelab && cd hack/kube && KUBELAB=$PWD/../../bin/kubelab ISTHMUS=$PWD/../../bin/isthmus go test ./checks -tags $(cat ../tiers.txt) -run '%s'", what, patience, err, t.Name())
 		}
 		time.Sleep(min(max(3*time.Since(begin), 200*time.Millisecond), time.Second))
 	}

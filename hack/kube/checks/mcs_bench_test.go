@@ -1,3 +1,5 @@
+//go:build named
+
 package checks
 
 import (

@@ -1,87 +1,8 @@
-//go:build mesh || !tier
+//go:build mesh
 
 package checks
 
-import (
-	"os/exec"
-	"slices"
-	"strings"
-	"sync"
-	"testing"
-)
-
-// quickValues make Isthmus' pods stop quickly.
-const quickValues = "controlPlane.replicas=1,gateway.deregistrationDelay=0s,gateway.terminationDrainDuration=1s," +
-	"edge.deregistrationDelay=0s,edge.terminationDrainDuration=1s"
-
-// federate installs Isthmus in two clusters, as east and west, and lets west export from some namespaces.
-func federate(t testing.TB, east, west *cluster, granted, eastValues, westValues string) {
-	t.Helper()
-	flags := slices.Concat(images, meetingPoint(east, west))
-	installs := []*exec.Cmd{
-		east.command(t, "", slices.Concat([]string{"install", "--cluster", "east", "--federation", "mesh.example.com", "--set", eastValues}, flags)...),
-		west.command(t, "", slices.Concat([]string{"install", "--set", westValues}, flags)...),
-	}
-	var running sync.WaitGroup
-	for _, install := range installs {
-		running.Go(func() {
-			if out, err := install.CombinedOutput(); err != nil {
-				t.Errorf("%v: %v\n%s", install.Args, err, out)
-			}
-		})
-	}
-	if running.Wait(); t.Failed() {
-		t.FailNow()
-	}
-	west.isthmus(t, east.isthmus(t, "", "cluster", "token", "create", "west", "--namespaces", granted), "cluster", "join", "--token", "-")
-}
-
-// purgeAfter uninstalls Isthmus from the clusters when the test ends.
-func purgeAfter(t *testing.T, from ...*cluster) {
-	t.Cleanup(func() {
-		var running sync.WaitGroup
-		for _, c := range from {
-			running.Go(func() {
-				if _, err := c.tryIsthmus(t, "", "uninstall", "--purge", "--yes", "--timeout", "2m"); err != nil {
-					t.Error(err)
-				}
-			})
-		}
-		running.Wait()
-	})
-}
-
-// mcsLab is a namespace without the injection label in two federated clusters. West has the echo servers db-0, without a
-// sidecar, and db-1, with one. East has a db-0 without a sidecar. Each subtest has Services of its own.
-type mcsLab struct {
-	east, west mcsNamespace
-	// plain and meshed are in east, and only meshed has a sidecar. plainWest has none.
-	plain, meshed, plainWest mcsClient
-}
-
-const mcsShared, mcsLate = "mcs", "mcs-late"
-
-// newMCSLab starts the pods. The clusters must be federated.
-func newMCSLab(t testing.TB, east, west *cluster) *mcsLab {
-	l := &mcsLab{east: mcsNamespace{east, mcsShared}, west: mcsNamespace{west, mcsShared}}
-	for _, n := range []mcsNamespace{l.east, l.west} {
-		n.create(t)
-		n.green(t)
-		n.startServer(t, "db-0", "db", injectOff)
-	}
-	l.west.startServer(t, "db-1", "db", injectOn)
-	l.plain, l.meshed = l.east.startClient(t, "plain", injectOff), l.east.startClient(t, "meshed", injectOn)
-	l.plainWest = l.west.startClient(t, "plain", injectOff)
-	for n, pods := range map[mcsNamespace]string{l.east: "db-0 plain meshed", l.west: "db-0 db-1 plain"} {
-		for _, pod := range strings.Fields(pods) {
-			n.started(t, pod)
-		}
-	}
-	return l
-}
-
-// clients are those in east.
-func (l *mcsLab) clients() []mcsClient { return []mcsClient{l.plain, l.meshed} }
+import "testing"
 
 // TestMultiClusterServices covers KEP-1645 between two clusters that have the same pod and Service networks.
 func TestMultiClusterServices(t *testing.T) {

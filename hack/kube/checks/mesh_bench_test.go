@@ -1,3 +1,5 @@
+//go:build named
+
 package checks
 
 import (
@@ -17,15 +19,6 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"isthmus.dev/isthmus/hack/kube/cgroup"
-)
-
-const (
-	pairs = 20 // of pods, with a sidecar and without
-	// manyServices with endpointsEach are what a large cluster has.
-	manyServices  = 1000
-	endpointsEach = 100
-	// idle is how long writes are counted while nothing happens.
-	idle = 60 * time.Second
 )
 
 // BenchmarkMesh measures what Isthmus costs a cluster that has nothing else: what is written while nothing happens, how much later a pod is
@@ -52,27 +45,6 @@ func BenchmarkMesh(b *testing.B) {
 		report(c.succeeded(b).Seconds(), "s-succeeded")
 		report(c.told(b, "many").Seconds(), "s-told-of-5000")
 	}
-}
-
-// ownLab starts one with the images, for as long as a benchmark runs.
-func ownLab(b *testing.B, name string, args ...string) []*cluster {
-	s, err := up(name, args...)
-	if err != nil {
-		b.Fatal(err)
-	}
-	b.Cleanup(func() {
-		if err := down(name); err != nil {
-			b.Error(err)
-		}
-	})
-	all, err := connect(name, s)
-	if err == nil {
-		err = loadImages(name, all)
-	}
-	if err != nil {
-		b.Fatal(err)
-	}
-	return all
 }
 
 // writes are the requests that changed something while the time idle went by.

@@ -1,13 +1,9 @@
-//go:build guides || !tier
+//go:build guides
 
 package checks
 
 import (
-	"fmt"
 	"os"
-	"regexp"
-	"slices"
-	"strings"
 	"testing"
 
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
@@ -100,15 +96,6 @@ func peerGateways(t *testing.T, east, west *cluster) {
 	east.prints(t, true, "check --no-canary", "warn peer-gateways: 1 of 1 TLS handshakes failed", ":15443")
 }
 
-func (c *cluster) purgedAfter(t *testing.T) {
-	t.Cleanup(func() {
-		if _, err := c.tryIsthmus(t, "", "uninstall", "--purge", "--yes", "--timeout", "2m"); err != nil {
-			t.Error(err)
-		}
-	})
-	c.diagnoseOnFailure(t)
-}
-
 // canaryWithoutControlPlane blocks new connections to port 15012. The canary fails, and is deleted even if check is interrupted.
 func canaryWithoutControlPlane(t *testing.T, c *cluster, ns string) {
 	eventually(t, "the webhook responds", func() error { return c.says(t, "ok   injection") })
@@ -133,34 +120,6 @@ func (c *cluster) hasNoCanary(t *testing.T, ns string) {
 	if pods := c.kubectl(t, "-n", ns, "get", "pods", "-o", "name"); pods != "" {
 		t.Errorf("check left %s", pods)
 	}
-}
-
-// prints runs a command line of isthmus and checks whether it succeeds, and what it writes to either stream.
-func (c *cluster) prints(t *testing.T, succeeds bool, line string, wanted ...string) {
-	t.Helper()
-	out, err := c.command(t, "", strings.Fields(line)...).CombinedOutput()
-	t.Logf("isthmus %s: %v\n%.3000s", line, err, out)
-	if (err == nil) != succeeds {
-		t.Errorf("isthmus %s: got error %v, want success: %v", line, err, succeeds)
-	}
-	for _, want := range wanted {
-		if !strings.Contains(string(out), want) {
-			t.Errorf("isthmus %s: the output lacks %q", line, want)
-		}
-	}
-}
-
-// reports waits until the output of a command line of isthmus matches every regular expression, whatever its exit code.
-func (c *cluster) reports(t *testing.T, line string, patterns ...string) {
-	t.Helper()
-	eventually(t, "isthmus "+line, func() error {
-		out, _ := c.tryIsthmus(t, "", strings.Fields(line)...) // a failed check or an error finding is an expected result
-		missing := slices.DeleteFunc(slices.Clone(patterns), func(p string) bool { return regexp.MustCompile(p).MatchString(out) })
-		if len(missing) > 0 {
-			return fmt.Errorf("the output lacks %q:\n%s", missing, out)
-		}
-		return nil
-	})
 }
 
 // firewall applies an nftables rule to the packets that the nodes forward, until the test ends.

@@ -1,4 +1,4 @@
-//go:build gateways || !tier
+//go:build gateways
 
 package checks
 

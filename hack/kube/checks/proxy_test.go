@@ -1,4 +1,4 @@
-//go:build lab || !tier
+//go:build lab
 
 package checks
 

@@ -1,4 +1,4 @@
-//go:build mesh || !tier
+//go:build mesh
 
 package checks
 

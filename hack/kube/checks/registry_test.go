@@ -1,3 +1,5 @@
+//go:build named
+
 package checks
 
 import (
@@ -74,13 +76,6 @@ func pageInClone(t *testing.T, page, continuation string, env ...string) inClone
 	}
 	command.Dir, command.Env = clone, slices.Concat(command.Env, []string{"MAKEFLAGS="}, env)
 	return inClone{command, terminal{clone, command.Env}, home}
-}
-
-// pageScript returns the script of a file in testdata/manual.
-func pageScript(t *testing.T, name string) string {
-	t.Helper()
-	file := "hack/kube/checks/testdata/manual/" + name
-	return output(t, goCommand(inRepository(t, "."), "run", "./test/kit/manual/script", "kubernetes", file))
 }
 
 // addScript makes such a file available to run_pages.

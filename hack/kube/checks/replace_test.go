@@ -1,4 +1,4 @@
-//go:build faults || !tier
+//go:build faults
 
 package checks
 
@@ -16,12 +16,6 @@ import (
 )
 
 var replaceRate = flag.Int("replace-rps", 200, "requests per second in TestReplaceEveryCluster, half of them POSTs")
-
-// replacePage needs clusters of its own, so TestGuide does not run it.
-const replacePage = "tasks/replace-clusters.md"
-
-// checkpointCommand hands control from a hidden block of the page to the test, and returns when the test writes a line.
-const checkpointCommand = "#!/bin/sh\necho \"$1\" >&3\nread -r resumed <&4\n"
 
 // replaceValues keep the two control-plane replicas, and make the rest small.
 const replaceValues = `
@@ -207,12 +201,4 @@ func rolesSurviveRestarts(t *testing.T, east, west *cluster) {
 		out, err := east.tryIsthmus(t, "", "check")
 		return wants(out, err, "every member's catalogue stream is up")
 	})
-}
-
-func (c *cluster) removeReplaced(t *testing.T) {
-	c.kubectl(t, "delete", "namespace", "shop", "--ignore-not-found")
-	c.kubectl(t, "-n", system, "delete", "secret", "isthmus-join", "--ignore-not-found")
-	if _, err := c.tryIsthmus(t, "", "uninstall", "--purge", "--yes", "--timeout", "5m"); err != nil {
-		t.Error(err)
-	}
 }

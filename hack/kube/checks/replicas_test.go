@@ -1,4 +1,4 @@
-//go:build faults || !tier
+//go:build faults
 
 package checks
 
@@ -20,17 +20,6 @@ import (
 	"k8s.io/apimachinery/pkg/util/yaml"
 )
 
-// pinned is a pod whose sidecar connects to one replica instead of the Service.
-const pinned = `
-apiVersion: v1
-kind: Pod
-metadata: {name: POD, namespace: shop}
-spec:
-  terminationGracePeriodSeconds: 0
-  hostAliases: [{ip: ADDRESS, hostnames: [isthmus-controlplane.isthmus-system.svc]}]
-  containers: [{name: tools, image: "isthmus.local/tools:1", command: [sleep, infinity]}]
-`
-
 // target is a server without a sidecar.
 const target = `
 apiVersion: v1
@@ -39,14 +28,6 @@ metadata: {name: TARGET, namespace: shop, labels: {isthmus.dev/inject: disabled}
 spec:
   terminationGracePeriodSeconds: 0
   containers: [{name: echo, image: "isthmus.local/echo:1", env: [{name: POD, value: TARGET}]}]
-`
-
-// serverService is one more Service in front of the server of upgraded.
-const serverService = `
-apiVersion: v1
-kind: Service
-metadata: {name: SERVICE, namespace: shop}
-spec: {selector: {app: server}, ports: [{name: http, port: 80, targetPort: 8080}]}
 `
 
 // replicaLab is a federation whose cluster east has three replicas.
@@ -132,57 +113,6 @@ func newReplicaLab(t testing.TB, east, west *cluster) *replicaLab {
 	west.reaches(t, importURL(east.Name))
 	east.reaches(t, importURL(west.Name))
 	return l
-}
-
-func importURL(service string) string { return "http://" + service + ".shop.svc.clusterset.local/" }
-
-// reaches waits until the client of upgraded gets responses from a URL.
-func (c *cluster) reaches(t testing.TB, url string) {
-	t.Helper()
-	eventually(t, url+" responds in "+c.Name, func() error {
-		out, err := kubelab("kubectl", "--name", c.lab, c.Name, "--", "-n", "shop", "exec", "deploy/client", "-c", "echo", "--", "/echo", "load", "--for", "1s", "--rps", "20", url)
-		return wants(out, err, `"failed":0`)
-	})
-}
-
-// replicas are the control plane's pods that are not being deleted.
-func (c *cluster) replicas(t testing.TB) []core.Pod {
-	t.Helper()
-	pods, err := c.typed.CoreV1().Pods(system).List(t.Context(), metav1.ListOptions{LabelSelector: controlPlanes})
-	if err != nil {
-		t.Fatal(err)
-	}
-	return slices.DeleteFunc(pods.Items, func(p core.Pod) bool { return p.DeletionTimestamp != nil })
-}
-
-// routesTo waits until the EndpointSlices of the control plane's Service list exactly some pods, each once and as ready.
-func (c *cluster) routesTo(t testing.TB, pods func() []core.Pod) {
-	t.Helper()
-	eventually(t, "the Service of "+c.Name+" leads to the replicas that serve", func() error {
-		list, err := c.typed.DiscoveryV1().EndpointSlices(system).List(t.Context(), metav1.ListOptions{LabelSelector: discovery.LabelServiceName + "=isthmus-controlplane"})
-		if err != nil {
-			return err
-		}
-		var got, want []string
-		for _, slice := range list.Items {
-			for _, e := range slice.Endpoints {
-				got = append(got, fmt.Sprint(e.TargetRef.Name, " ", *e.Conditions.Ready))
-			}
-		}
-		for _, p := range pods() {
-			want = append(want, p.Name+" true")
-		}
-		slices.Sort(got)
-		if slices.Sort(want); !slices.Equal(got, want) {
-			return fmt.Errorf("it has %q, want %q", got, want)
-		}
-		return nil
-	})
-}
-
-func (c *cluster) routesToReplicas(t testing.TB) {
-	t.Helper()
-	c.routesTo(t, func() []core.Pod { return c.replicas(t) })
 }
 
 func (l *replicaLab) oneView(t *testing.T) {

@@ -1,4 +1,4 @@
-//go:build install || !tier
+//go:build install
 
 package checks
 

@@ -1,4 +1,4 @@
-//go:build faults || !tier
+//go:build faults
 
 package checks
 
@@ -9,23 +9,6 @@ import (
 	"testing"
 )
 
-// echoWithTools is an echo server beside the programs of the apps image. All such pods share a node.
-const echoWithTools = `
-apiVersion: apps/v1
-kind: Deployment
-metadata: {name: PROGRAM, namespace: shop}
-spec:
-  selector: {matchLabels: {app: PROGRAM}}
-  template:
-    metadata: {labels: {app: PROGRAM, role: ROLE, isthmus.dev/inject: INJECT}}
-    spec:
-      nodeName: CLUSTERNAME-n1
-      terminationGracePeriodSeconds: 0
-      containers:
-      - {name: echo, image: "isthmus.local/echo:1", env: [{name: POD, value: PROGRAM}]}
-      - {name: app, image: "isthmus.local/apps:1", command: [sleep, infinity]}
-`
-
 const echoSlice = `
 apiVersion: discovery.k8s.io/v1
 kind: EndpointSlice
@@ -34,10 +17,6 @@ addressType: IPFAMILY
 ports: [{name: http, port: 8080}, {name: tcp, port: 7000}]
 endpoints: [LIST]
 `
-
-// strictLab is the namespace shop under STRICT in two clusters. Each has the Deployments client, with a sidecar, and
-// visitor, without one. The servers are in west, and the ingress gateway is in east.
-type strictLab struct{ east, west mcsNamespace }
 
 // TestNothingIsLost sends traffic that works without a mesh, within and between clusters.
 func TestNothingIsLost(t *testing.T) {
@@ -67,30 +46,6 @@ func TestNothingIsLost(t *testing.T) {
 	t.Run("second Service", l.secondService)
 	t.Run("sustained", l.sustained)
 	t.Run("API without control plane", l.apiWithoutControlPlane)
-}
-
-func (n mcsNamespace) deployEcho(t *testing.T, name, role, inject string) {
-	n.apply(t, n.ns, echoWithTools, "PROGRAM", name, "ROLE", role, "INJECT", inject)
-}
-
-// script runs shell commands in a Deployment's container app, until one fails.
-func (n mcsNamespace) script(deployment, commands string) (string, error) {
-	return kubelab("kubectl", "--name", n.lab, n.Name, "--", "-n", n.ns, "exec", "deploy/"+deployment, "-c", "app", "--",
-		"sh", "-ec", commands)
-}
-
-// awaitOutput repeats a script until its output contains a text.
-func (n mcsNamespace) awaitOutput(t *testing.T, deployment, commands, want string) {
-	t.Helper()
-	eventually(t, commands+" in "+n.Name, func() error {
-		out, err := n.script(deployment, commands)
-		return wants(out, err, want)
-	})
-}
-
-// podField returns a field of a Deployment's only pod.
-func (n mcsNamespace) podField(t *testing.T, deployment, path string) string {
-	return n.run(t, "get", "pods", "-l", "app="+deployment, "-o", "jsonpath={.items[0]."+path+"}")
 }
 
 // hosts returns the name by which each cluster calls a Service of west.
@@ -135,18 +90,6 @@ func (l strictLab) movingSelector(t *testing.T) {
 		}
 	}
 	noneFailed(t, loads)
-}
-
-// noneFailed ends some loads.
-func noneFailed(t *testing.T, loads map[string]func() load) {
-	t.Helper()
-	for name, end := range loads {
-		result := end()
-		t.Logf("%s: %s", name, result.text)
-		if result.Failed > 0 {
-			t.Errorf("%s: %d of %d requests failed", name, result.Failed, result.Sent)
-		}
-	}
 }
 
 // noSelector lists one pod by name, then another only by address. The HTTP target port is only in the slice.
@@ -215,10 +158,6 @@ func (l strictLab) secondService(t *testing.T) {
 	l.west.service(t, "extra", "selector: {app: postgres}, ports: [{name: db, port: 5432}, {name: metrics, port: 9187}]")
 	l.west.awaitOutput(t, "client", psql("extra")+held, "2")
 	l.west.remove(t, coreServices, "extra")
-}
-
-func psql(host string) string {
-	return "PGCONNECT_TIMEOUT=10 psql -v ON_ERROR_STOP=1 -At -U nobody -d postgres -h " + host
 }
 
 // apiWithoutControlPlane has two pods make their first request to the Kubernetes API, by name and by address.

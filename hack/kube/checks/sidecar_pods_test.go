@@ -1,9 +1,8 @@
-//go:build mesh || !tier
+//go:build mesh
 
 package checks
 
 import (
-	"context"
 	"encoding/base64"
 	"fmt"
 	"strings"
@@ -98,13 +97,6 @@ spec:
   containers: [{name: tools, image: "isthmus.local/tools:1", command: [sleep, infinity]}]
 `
 
-// podsLab is the state that the subtests of TestPods share.
-type podsLab struct {
-	*cluster
-	ns, client string
-	web        *core.Pod
-}
-
 // TestPods runs pods as people write them, in a cluster where Istio's labels belong to Istio.
 func TestPods(t *testing.T) {
 	c := clusters[0]
@@ -135,10 +127,6 @@ func injectedNamespace(t *testing.T, c *cluster) string {
 	ns := c.namespace(t)
 	c.kubectl(t, "label", "namespace", ns, "isthmus.dev/inject=enabled")
 	return ns
-}
-
-func (l podsLab) kill(pod string) {
-	l.typed.CoreV1().Pods(l.ns).Delete(context.Background(), pod, *metav1.NewDeleteOptions(0)) // it may be gone
 }
 
 // dryRun returns what the API server makes of a pod.

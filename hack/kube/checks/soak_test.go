@@ -1,7 +1,8 @@
+//go:build named
+
 package checks
 
 import (
-	"flag"
 	"fmt"
 	"os"
 	"os/exec"
@@ -10,39 +11,6 @@ import (
 	"testing"
 	"time"
 )
-
-var (
-	soakFor = flag.Duration("soak", 0, "duration of TestSoak")
-	soakDir = flag.String("soak-dir", "", "directory for the samples, heap profiles and logs of TestSoak")
-)
-
-const (
-	// soakPeriod is the lifetime of leaf certificates, the renewal interval of intermediate CAs, which live for three
-	// periods, and the retention of the mesh's history. It divides 40 minutes, so minutes 20 and 60 have the same phase.
-	soakPeriod = 4 * time.Minute
-	// soakRate is in requests per second, for each load.
-	soakRate = 3
-)
-
-// soakPod is an echo server. It closes its connections on SIGTERM, so it needs Kubernetes' usual preStop delay.
-const soakPod = `
-apiVersion: apps/v1
-kind: Deployment
-metadata: {name: PROGRAM, namespace: shop}
-spec:
-  selector: {matchLabels: {app: PROGRAM}}
-  template:
-    metadata: {labels: {app: PROGRAM, role: ROLE, isthmus.dev/inject: INJECT}}
-    spec:
-      containers:
-      - name: echo
-        image: isthmus.local/echo:1
-        env: [{name: CLUSTER, value: CLUSTERNAME}]
-        readinessProbe: {httpGet: {path: /, port: 8080}, periodSeconds: 5}
-        lifecycle: {preStop: {sleep: {seconds: 5}}}
-`
-
-const soakService = "selector: {role: server}, ports: [{name: http, port: 80, targetPort: 8080}]"
 
 const soakIngress = publicGateway + `---
 apiVersion: networking.istio.io/v1
@@ -129,10 +97,6 @@ func deploySoak(t *testing.T, east, west mcsNamespace) {
 	for _, n := range []mcsNamespace{east, west} {
 		n.run(t, "rollout", "status", "deployment", "--timeout", "5m")
 	}
-}
-
-func (n mcsNamespace) deploySoakPod(t *testing.T, name, role, inject string) {
-	n.apply(t, n.ns, soakPod, "PROGRAM", name, "ROLE", role, "INJECT", inject)
 }
 
 // startSoakLoads starts each load once its URL responds.

@@ -1,12 +1,11 @@
+//go:build named
+
 package checks
 
 import (
 	"slices"
 	"testing"
 )
-
-// stagedPage starts from the previous release, so TestGuide does not run it.
-const stagedPage = "operations/staged-upgrade.md"
 
 const stagedGateway = `
 apiVersion: gateway.networking.k8s.io/v1

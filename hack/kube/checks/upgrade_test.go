@@ -1,4 +1,4 @@
-//go:build upgrade || !tier
+//go:build upgrade
 
 package checks
 
@@ -7,101 +7,12 @@ import (
 	"errors"
 	"fmt"
 	"os"
-	"os/exec"
-	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
 
 	core "k8s.io/api/core/v1"
-	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 )
-
-// releaseBefore returns the release that is some steps before this build: 1 is the previous one. Its commit is also the tag of its images.
-func releaseBefore(t *testing.T, steps int) (commit, version string) {
-	t.Helper()
-	listed, err := os.ReadFile(inRepository(t, "hack/compat/releases"))
-	if err != nil {
-		t.Fatal(err)
-	}
-	lines := strings.Split(strings.TrimSpace(string(listed)), "\n")
-	fields := strings.Fields(lines[len(lines)-steps])
-	return fields[0], fields[2]
-}
-
-// release is an earlier release, built from the git history.
-type release struct{ cli, chart string }
-
-// buildRelease builds the release and loads its images into the clusters.
-func buildRelease(t *testing.T, released string, into ...*cluster) release {
-	t.Helper()
-	bin, work := output(t, exec.Command(inRepository(t, "hack/compat/build.sh"), released)), t.TempDir()
-	// A released chart has a version. Without one, isthmus upgrade cannot tell which release is installed.
-	unpack := exec.Command("sh", "-ec", `git -C "$1" archive "$2" deploy/chart | tar -x
-		sed -i "s/^appVersion: dev$/appVersion: '$2'/" deploy/chart/Chart.yaml
-		"$1/hack/compat/images.sh" "$2" "$2" "$PWD"`,
-		"unpack", inRepository(t, "."), released)
-	unpack.Dir = work
-	output(t, unpack)
-	for _, name := range []string{"controlplane", "proxy"} {
-		file := filepath.Join(work, name+".tar")
-		for _, c := range into {
-			if _, err := kubelab("load-image", "--name", c.lab, c.Name, file); err != nil {
-				t.Fatal(err)
-			}
-		}
-	}
-	return release{cli: filepath.Join(bin, "isthmus"), chart: filepath.Join(work, "deploy", "chart")}
-}
-
-// isthmus runs the release's CLI.
-func (r release) isthmus(t *testing.T, c *cluster, input string, args ...string) string {
-	t.Helper()
-	command := c.command(t, input, args...)
-	command.Path = r.cli
-	return output(t, command)
-}
-
-// upgraded has a client, which keeps its first sidecar because it sends the load, and a server for the other cluster.
-const upgraded = `
-apiVersion: v1
-kind: Namespace
-metadata: {name: shop, labels: {isthmus.dev/inject: enabled}}
----
-apiVersion: apps/v1
-kind: Deployment
-metadata: {name: client, namespace: shop}
-spec:
-  selector: {matchLabels: {app: client}}
-  template:
-    metadata: {labels: {app: client}}
-    spec: {containers: [{name: echo, image: "isthmus.local/echo:1"}]}
----
-apiVersion: apps/v1
-kind: Deployment
-metadata: {name: server, namespace: shop}
-spec:
-  selector: {matchLabels: {app: server}}
-  template:
-    metadata: {labels: {app: server}}
-    spec:
-      containers:
-      - name: echo
-        image: isthmus.local/echo:1
-        env: [{name: CLUSTER, value: CLUSTERNAME}]
-        readinessProbe: {httpGet: {path: /, port: 8080}, periodSeconds: 2}
-        lifecycle: {preStop: {sleep: {seconds: 5}}}
----
-apiVersion: v1
-kind: Service
-metadata: {name: CLUSTERNAME, namespace: shop}
-spec: {selector: {app: server}, ports: [{name: http, port: 80, targetPort: 8080}]}
----
-apiVersion: security.istio.io/v1
-kind: PeerAuthentication
-metadata: {name: default, namespace: shop}
-spec: {mtls: {mode: STRICT}}
-`
 
 func TestUpgradeRefusesInstallationTwoReleasesBack(t *testing.T) {
 	c := clusters[0]
@@ -276,25 +187,6 @@ func (c *cluster) gatewaysConnected(t *testing.T, cli string) {
 		}
 		if len(missing) > 0 {
 			return errors.Join(fmt.Errorf("%v are not: %s", missing, out), err)
-		}
-		return err
-	})
-}
-
-// onlyTag waits until the selected pods are ready and their Isthmus containers all have the tag.
-func (c *cluster) onlyTag(t *testing.T, namespace, selector, tag string) {
-	t.Helper()
-	c.kubectl(t, "-n", namespace, "rollout", "status", "deployment", "--timeout", "5m")
-	eventually(t, c.Name+" runs only images with the tag "+tag, func() error {
-		pods, err := c.typed.CoreV1().Pods(namespace).List(t.Context(), metav1.ListOptions{LabelSelector: selector})
-		if err != nil {
-			return err
-		}
-		for _, p := range pods.Items {
-			if image := slices.Concat(p.Spec.InitContainers, p.Spec.Containers)[0].Image; !strings.HasSuffix(image, ":"+tag) || strings.Contains(image, "/echo:") {
-				err = errors.Join(err, fmt.Errorf("pod %s runs %s", p.Name, image))
-			}
-			err = errors.Join(err, podReady(&p))
 		}
 		return err
 	})

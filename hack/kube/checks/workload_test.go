@@ -1,4 +1,4 @@
-//go:build lab || !tier
+//go:build lab
 
 package checks
 
@@ -20,19 +20,7 @@ import (
 	"google.golang.org/protobuf/types/known/structpb"
 	core "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
-	"k8s.io/client-go/tools/portforward"
-	"k8s.io/client-go/transport/spdy"
 )
-
-// toolbox is a pod to look around from.
-const toolbox = `
-apiVersion: v1
-kind: Pod
-metadata: {name: tools, namespace: NS, labels: {app: tools}}
-spec:
-  terminationGracePeriodSeconds: 0
-  containers: [{name: tools, image: "isthmus.local/tools:1", command: [sleep, infinity]}]
-`
 
 // echo is two pods of the echo server on different nodes, behind Services of every type.
 const echo = `
@@ -105,12 +93,6 @@ func (c *cluster) outside(t *testing.T, ns string) (nodePort int32, address stri
 	return nodePort, address
 }
 
-// fromLink fetches a URL from a host on the link that is in no cluster.
-func fromLink(url string) error {
-	_, err := kubelab("exec", "--name", labName, "link", "--", "curl", "-sSf", "-m", "3", url)
-	return err
-}
-
 func TestServices(t *testing.T) {
 	c := clusters[0]
 	ns := c.fixture(t)
@@ -174,41 +156,6 @@ func TestExecLogsPortForward(t *testing.T) {
 			t.Errorf("%s through port-forward to %s was answered by %+v", test.protocol, pod, a)
 		}
 	}
-}
-
-// forward forwards a port of this machine to each of a pod's, until the test ends.
-func (c *cluster) forward(t *testing.T, ns, pod string, remote ...int) map[int]int {
-	t.Helper()
-	round, upgrader, err := spdy.RoundTripperFor(c.config)
-	if err != nil {
-		t.Fatal(err)
-	}
-	url := c.typed.CoreV1().RESTClient().Post().Resource("pods").Namespace(ns).Name(pod).SubResource("portforward").URL()
-	var pairs []string
-	for _, port := range remote {
-		pairs = append(pairs, fmt.Sprintf("0:%d", port))
-	}
-	stop, ready, failed := make(chan struct{}), make(chan struct{}), make(chan error, 1)
-	forwarder, err := portforward.New(spdy.NewDialer(upgrader, &http.Client{Transport: round}, "POST", url), pairs, stop, ready, io.Discard, io.Discard)
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() { close(stop) })
-	go func() { failed <- forwarder.ForwardPorts() }()
-	select {
-	case <-ready:
-	case err := <-failed:
-		t.Fatal(err)
-	}
-	forwarded, err := forwarder.GetPorts()
-	if err != nil {
-		t.Fatal(err)
-	}
-	local := map[int]int{}
-	for _, p := range forwarded {
-		local[int(p.Remote)] = int(p.Local)
-	}
-	return local
 }
 
 func askHTTP(address string) (string, error) {

@@ -1,15 +1,13 @@
-//go:build mesh || !tier
+//go:build mesh
 
 package checks
 
 import (
-	"bytes"
 	"fmt"
 	"os"
 	"os/exec"
 	"path/filepath"
 	"strings"
-	"sync"
 	"testing"
 
 	"isthmus.dev/isthmus/hack/kube/bins"
@@ -53,29 +51,6 @@ func TestWorkloadEntries(t *testing.T) {
 	c.ready(t, "shop", "tools")
 	t.Run("without a sidecar", func(t *testing.T) { entryWithoutSidecar(t, c) })
 	t.Run("with a sidecar", func(t *testing.T) { entryWithSidecar(t, c) })
-}
-
-// background runs a command in a node or on the link, until the test ends or stop is called.
-func (c *cluster) background(t *testing.T, where string, args ...string) (stop func()) {
-	t.Helper()
-	command := exec.Command(os.Getenv("KUBELAB"), append([]string{"exec", "--name", c.lab, where, "--", "sh", "-c", `"$@" & read _; kill $!; wait`, "sh"}, args...)...)
-	var out bytes.Buffer
-	command.Stdout, command.Stderr = &out, &out
-	input, err := command.StdinPipe()
-	if err == nil {
-		err = command.Start()
-	}
-	if err != nil {
-		t.Fatal(err)
-	}
-	stop = sync.OnceFunc(func() {
-		input.Close()
-		if err := command.Wait(); err != nil || t.Failed() {
-			t.Logf("%v: %v\n%s", args, err, &out)
-		}
-	})
-	t.Cleanup(stop)
-	return stop
 }
 
 // awaitStatus waits until the conditions of an object in namespace shop contain a text.

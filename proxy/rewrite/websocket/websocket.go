@@ -2,7 +2,7 @@
 //
 // Envoy reports every close of an upgraded connection as a reset (https://github.com/envoyproxy/envoy/issues/24690). Over HTTP/2,
 // outlier detection counts that as a failure. So a WebSocket uses a twin of its route's cluster, which ignores resets (cluster.go).
-// HTTP/1.1 costs a TLS handshake for each WebSocket, so a twin uses it only if a DestinationRule says so. Package finhold keeps the
+// HTTP/1.1 costs a TLS handshake for each WebSocket, so a twin uses it only if a DestinationRule says so. Package redirect keeps the
 // reset from discarding the server's last messages.
 //
 // A twin costs as much memory as its original, so it exists only from the first handshake on. The routes for handshakes name it,

@@ -1,4 +1,4 @@
-//go:build kube || !tier
+//go:build kube
 
 package connections
 

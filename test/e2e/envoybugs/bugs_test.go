@@ -1,4 +1,4 @@
-//go:build long || !tier
+//go:build long
 
 // Package envoybugs reproduces, in static Envoys, the bugs that Isthmus works around. docs/design/workarounds.md says what
 // to delete when one is gone.
