@@ -11,7 +11,7 @@ const marker = "/configmap:"
 // ConfigMapSecret returns the name by which a ConfigMap is followed.
 func ConfigMapSecret(namespace, name string) string { return namespace + marker + name }
 
-// ParseConfigMapSecret is the inverse of [Name]. ok is false for the name of a Secret.
+// ParseConfigMapSecret is the inverse of [ConfigMapSecret]. ok is false for the name of a Secret.
 func ParseConfigMapSecret(followed string) (namespace, name string, ok bool) {
 	return strings.Cut(followed, marker)
 }

@@ -20,7 +20,7 @@ func TopologyLabels(labels map[string]string, cluster ClusterName, at Locality) 
 	return out
 }
 
-// TopologyOf returns the [Labels] of a workload of this cluster.
+// TopologyOf returns the [TopologyLabels] of a workload of this cluster.
 func TopologyOf(t *Trust, w *Workload) map[string]string {
 	at := Locality{Zone: w.Zone}
 	if self, ok := t.Member(t.Self); ok {

@@ -19,7 +19,7 @@ import (
 // This file tells a service's exporters what importing clusters skip in its routes. It compiles and links the routes with
 // the code that importers run, so it needs no response from them.
 
-// The type and the reason of a ServiceExport's condition, which is present only while [Summary] is not empty.
+// The type and the reason of a ServiceExport's condition, which is present only while [ExportSummary] is not empty.
 const (
 	ExportCondition = "RoutesSkipped"
 	ExportReason    = "RestrictedInImporters"
@@ -92,7 +92,7 @@ func skipped(s *world.Snapshot, name mesh.ServiceName, rules *rule.Set) (out []m
 	return append(out, unexportedBackends(s, name, p)...)
 }
 
-// inImporters returns the [Disagreements] of a cluster without pods, rules or boundaries, if this one exports p. It changes h and p.
+// inImporters returns the [ExportDisagreements] of a cluster without pods, rules or boundaries, if this one exports p. It changes h and p.
 func inImporters(s *world.Snapshot, h *translate.Host, p *rule.Producer) []mesh.Finding {
 	asImported := func(h *translate.Host) { h.OwnPods, h.Localities.Boundaries = false, nil }
 	asImported(h)
@@ -206,7 +206,7 @@ func PlannedExports(s *world.Snapshot, object mesh.ObjectName, value any) (out [
 	return out
 }
 
-// ExportSummary returns [Skipped] as the message of a condition.
+// ExportSummary returns [SkippedExports] as the message of a condition.
 func ExportSummary(s *world.Snapshot, name mesh.ServiceName) string {
 	const most = 8
 	var lines []string

@@ -16,7 +16,7 @@ func (e *PartialError) Error() string {
 	return fmt.Sprintf("the response of Prometheus may be incomplete: %.300q", strings.Join(e.warnings, "; "))
 }
 
-// Partial returns an [Error] for the warnings of a response, or nil if they are all remarks about the expression.
+// Partial returns an [PartialError] for the warnings of a response, or nil if they are all remarks about the expression.
 func Partial(warnings []string) error {
 	warnings = slices.DeleteFunc(slices.Clone(warnings), func(w string) bool { return strings.HasPrefix(w, "PromQL ") })
 	if len(warnings) == 0 {

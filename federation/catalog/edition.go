@@ -147,7 +147,7 @@ func (e *Edition) Snapshot(peer mesh.ClusterName) (*cataloguepb.Snapshot, error)
 }
 
 // Delta returns the changes that lead peer from an earlier edition to e. The delta omits what is unchanged in the
-// manifest too; the subscriber restores that with [Complete].
+// manifest too; the subscriber restores that with [CompleteManifest].
 func (e *Edition) Delta(from *Edition, peer mesh.ClusterName) (*cataloguepb.Delta, error) {
 	e.mu.Lock()
 	defer e.mu.Unlock()

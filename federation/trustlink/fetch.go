@@ -22,7 +22,7 @@ import (
 	"isthmus.dev/isthmus/trust/bundle"
 )
 
-// This file deals with trust domains of others, which are in no federation with this cluster: [Fetch] asks where they
+// This file deals with trust domains of others, which are in no federation with this cluster: [FetchBundle] asks where they
 // publish which roots they have, [Watched] decides what becomes of the answers, and [Endpoint] publishes this cluster's.
 
 // fetchWithin bounds a question to an endpoint, with everything it takes.

@@ -12,7 +12,7 @@ import (
 // one source address cannot lock out the others.
 
 // LimitListener limits l to max open connections. It never stops accepting: when it is full, it closes a connection of the
-// source address that has the most. Of those it picks the oldest that is not serving a request (see [Track]), or else
+// source address that has the most. Of those it picks the oldest that is not serving a request (see [TrackConns]), or else
 // the oldest.
 func LimitListener(l net.Listener, max int) net.Listener { return &listener{Listener: l, max: max} }
 
@@ -83,7 +83,7 @@ func (c *conn) addRequests(n int) {
 
 type connKey struct{}
 
-// TrackConns makes server report running handlers to the listener from [Listen]. It sets ConnContext and wraps Handler.
+// TrackConns makes server report running handlers to the listener from [LimitListener]. It sets ConnContext and wraps Handler.
 // http.StateActive would not do: a client can stay in that state by withholding a request body.
 func TrackConns(server *http.Server) {
 	server.ConnContext = func(ctx context.Context, c net.Conn) context.Context { return context.WithValue(ctx, connKey{}, c) }

@@ -21,7 +21,7 @@ func ChangedFields[T any](a, b *T) iter.Seq[string] {
 	}
 }
 
-// ShallowEqual reports whether no field has [Changed].
+// ShallowEqual reports whether no field has [ChangedFields].
 func ShallowEqual[T any](a, b T) bool {
 	return equal(reflect.ValueOf(&a).Elem(), reflect.ValueOf(&b).Elem())
 }

@@ -20,7 +20,7 @@ func ReplaceSorted[T any](list []T, drop func(T) bool, add []T, compare func(a, 
 	return append(out, kept...)
 }
 
-// ApplySorted is [Replace] for elements with a key. Each change replaces the element with its key; nil removes it.
+// ApplySorted is [ReplaceSorted] for elements with a key. Each change replaces the element with its key; nil removes it.
 func ApplySorted[K comparable, T any](list []*T, changes map[K]*T, key func(*T) K, compare func(a, b *T) int) []*T {
 	var add []*T
 	for _, element := range changes {

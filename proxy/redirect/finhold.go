@@ -11,7 +11,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// This file keeps a FIN from a sidecar while it would make Envoy lose data: a WebSocket server's (see [WebSockets]), and a
+// This file keeps a FIN from a sidecar while it would make Envoy lose data: a WebSocket server's (see [HoldWebSocketFIN]), and a
 // plaintext client's while Envoy inspects the connection.
 //
 // The inbound listener must read the first bytes to recognize mTLS, and Envoy discards a connection whose FIN arrives meanwhile,

@@ -24,7 +24,7 @@ func TestPagesNameWhatExists(t *testing.T) {
 			rooms[first] = true
 		}
 	}
-	for _, page := range []string{"ARCHITECTURE.md", "CONTRIBUTING.md"} {
+	for _, page := range []string{"ARCHITECTURE.md", "CONTRIBUTING.md", "docs/design/recipes.md", "test/README.md"} {
 		text, err := os.ReadFile(filepath.Join(root, page))
 		if err != nil {
 			t.Fatal(err)

@@ -47,7 +47,7 @@ func MeshHTTP2() *corev3.Http2ProtocolOptions {
 	return o
 }
 
-// Widen gives a client's options from [Mesh] the largest stream window that is safe, up to [WideWindow]. If more connections
+// Widen gives a client's options from [MeshHTTP2] the largest stream window that is safe, up to [WideWindow]. If more connections
 // may be opened, it lowers the default number of streams for that.
 func Widen(o *corev3.Http2ProtocolOptions, moreConnections bool) {
 	if moreConnections && o.MaxConcurrentStreams.GetValue() == MeshStreams {

@@ -12,7 +12,7 @@ import (
 
 // This file compares TCP keepalive settings by how soon they end a connection.
 
-// DefaultKeepalive is the [Limit] of the mesh's own settings.
+// DefaultKeepalive is the [KeepaliveLimit] of the mesh's own settings.
 const DefaultKeepalive = 130 * time.Second
 
 // StandardKeepalive returns the mesh's own settings.
@@ -22,7 +22,7 @@ func StandardKeepalive() *corev3.TcpKeepalive {
 	}
 }
 
-// KeepaliveBetweenClusters returns k, changed so that it neither probes later nor gives up later than [Standard].
+// KeepaliveBetweenClusters returns k, changed so that it neither probes later nor gives up later than [StandardKeepalive].
 func KeepaliveBetweenClusters(k *corev3.TcpKeepalive) *corev3.TcpKeepalive {
 	standard := StandardKeepalive()
 	if KeepaliveLimit(k) >= DefaultKeepalive {

@@ -16,7 +16,7 @@ import (
 
 // This file asks a control plane how it was at an earlier time.
 //
-// [Parse] reads what people say of a time, and [Conn] has every question that can be asked about the past asked about that one. So the time is
+// [ParseAsOf] reads what people say of a time, and [AsOf] has every question that can be asked about the past asked about that one. So the time is
 // said once, and not by each who asks.
 
 // field is that of the requests that can be asked about the past: when, in milliseconds since 1970; 0 is now.

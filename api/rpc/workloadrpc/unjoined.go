@@ -21,7 +21,7 @@ import (
 // protocol is selected only by a control plane whose cluster has not joined.
 const protocol = "isthmus-unjoined/1"
 
-// AnswerUnjoined makes a control plane's TLS configuration respond to [Ask]. It returns server.
+// AnswerUnjoined makes a control plane's TLS configuration respond to [AskJoined]. It returns server.
 func AnswerUnjoined(server *tls.Config, joined func() bool) *tls.Config {
 	config := sync.OnceValues(placeholder)
 	server.GetConfigForClient = func(hello *tls.ClientHelloInfo) (*tls.Config, error) {

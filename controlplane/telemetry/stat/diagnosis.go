@@ -14,7 +14,7 @@ import (
 
 // This file finds why a service's calls fail, and follows them through its dependencies to the deepest failing one.
 //
-// It reads this cluster's metrics, and the causes that other clusters report for the last minute ([Reports]).
+// It reads this cluster's metrics, and the causes that other clusters report for the last minute ([DiagnosisReports]).
 
 // maxRows limits each list of a diagnosis.
 const maxRows = 100
