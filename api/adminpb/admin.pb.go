@@ -11,7 +11,7 @@ package adminpb
 import (
 	protoreflect "google.golang.org/protobuf/reflect/protoreflect"
 	protoimpl "google.golang.org/protobuf/runtime/protoimpl"
-	"isthmus.dev/isthmus/api/peer/observepb"
+	observepb "isthmus.dev/isthmus/api/peer/observepb"
 	reflect "reflect"
 	sync "sync"
 	unsafe "unsafe"

@@ -9,7 +9,7 @@ package adminpb
 import (
 	protoreflect "google.golang.org/protobuf/reflect/protoreflect"
 	protoimpl "google.golang.org/protobuf/runtime/protoimpl"
-	"isthmus.dev/isthmus/api/tappb"
+	tappb "isthmus.dev/isthmus/api/tappb"
 	reflect "reflect"
 	sync "sync"
 	unsafe "unsafe"

@@ -11,8 +11,8 @@ package cataloguepb
 import (
 	protoreflect "google.golang.org/protobuf/reflect/protoreflect"
 	protoimpl "google.golang.org/protobuf/runtime/protoimpl"
-	"isthmus.dev/isthmus/api/peer/auditpb"
-	"isthmus.dev/isthmus/api/peer/documentpb"
+	auditpb "isthmus.dev/isthmus/api/peer/auditpb"
+	documentpb "isthmus.dev/isthmus/api/peer/documentpb"
 	reflect "reflect"
 	sync "sync"
 	unsafe "unsafe"

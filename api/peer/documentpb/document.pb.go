@@ -11,7 +11,7 @@ package documentpb
 import (
 	protoreflect "google.golang.org/protobuf/reflect/protoreflect"
 	protoimpl "google.golang.org/protobuf/runtime/protoimpl"
-	"isthmus.dev/isthmus/api/peer/auditpb"
+	auditpb "isthmus.dev/isthmus/api/peer/auditpb"
 	reflect "reflect"
 	sync "sync"
 	unsafe "unsafe"

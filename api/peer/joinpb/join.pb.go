@@ -11,7 +11,7 @@ package joinpb
 import (
 	protoreflect "google.golang.org/protobuf/reflect/protoreflect"
 	protoimpl "google.golang.org/protobuf/runtime/protoimpl"
-	"isthmus.dev/isthmus/api/peer/documentpb"
+	documentpb "isthmus.dev/isthmus/api/peer/documentpb"
 	reflect "reflect"
 	sync "sync"
 	unsafe "unsafe"

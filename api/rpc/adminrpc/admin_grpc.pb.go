@@ -11,7 +11,7 @@ import (
 	grpc "google.golang.org/grpc"
 	codes "google.golang.org/grpc/codes"
 	status "google.golang.org/grpc/status"
-	"isthmus.dev/isthmus/api/adminpb"
+	adminpb "isthmus.dev/isthmus/api/adminpb"
 )
 
 // This is a compile-time assertion to ensure that this generated file

@@ -9,7 +9,7 @@ package adminrpc
 import (
 	protoreflect "google.golang.org/protobuf/reflect/protoreflect"
 	protoimpl "google.golang.org/protobuf/runtime/protoimpl"
-	"isthmus.dev/isthmus/api/adminpb"
+	adminpb "isthmus.dev/isthmus/api/adminpb"
 	reflect "reflect"
 	unsafe "unsafe"
 )

@@ -9,8 +9,8 @@ package peerrpc
 import (
 	protoreflect "google.golang.org/protobuf/reflect/protoreflect"
 	protoimpl "google.golang.org/protobuf/runtime/protoimpl"
-	"isthmus.dev/isthmus/api/peer/documentpb"
-	"isthmus.dev/isthmus/api/peer/joinpb"
+	documentpb "isthmus.dev/isthmus/api/peer/documentpb"
+	joinpb "isthmus.dev/isthmus/api/peer/joinpb"
 	reflect "reflect"
 	unsafe "unsafe"
 )

@@ -11,8 +11,8 @@ import (
 	grpc "google.golang.org/grpc"
 	codes "google.golang.org/grpc/codes"
 	status "google.golang.org/grpc/status"
-	"isthmus.dev/isthmus/api/peer/documentpb"
-	"isthmus.dev/isthmus/api/peer/joinpb"
+	documentpb "isthmus.dev/isthmus/api/peer/documentpb"
+	joinpb "isthmus.dev/isthmus/api/peer/joinpb"
 )
 
 // This is a compile-time assertion to ensure that this generated file

@@ -9,9 +9,9 @@ package peerrpc
 import (
 	protoreflect "google.golang.org/protobuf/reflect/protoreflect"
 	protoimpl "google.golang.org/protobuf/runtime/protoimpl"
-	"isthmus.dev/isthmus/api/peer/cataloguepb"
-	"isthmus.dev/isthmus/api/peer/observepb"
-	"isthmus.dev/isthmus/api/tappb"
+	cataloguepb "isthmus.dev/isthmus/api/peer/cataloguepb"
+	observepb "isthmus.dev/isthmus/api/peer/observepb"
+	tappb "isthmus.dev/isthmus/api/tappb"
 	reflect "reflect"
 	unsafe "unsafe"
 )

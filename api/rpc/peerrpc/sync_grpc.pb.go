@@ -11,9 +11,9 @@ import (
 	grpc "google.golang.org/grpc"
 	codes "google.golang.org/grpc/codes"
 	status "google.golang.org/grpc/status"
-	"isthmus.dev/isthmus/api/peer/cataloguepb"
-	"isthmus.dev/isthmus/api/peer/observepb"
-	"isthmus.dev/isthmus/api/tappb"
+	cataloguepb "isthmus.dev/isthmus/api/peer/cataloguepb"
+	observepb "isthmus.dev/isthmus/api/peer/observepb"
+	tappb "isthmus.dev/isthmus/api/tappb"
 )
 
 // This is a compile-time assertion to ensure that this generated file

@@ -9,8 +9,8 @@ package workloadrpc
 import (
 	protoreflect "google.golang.org/protobuf/reflect/protoreflect"
 	protoimpl "google.golang.org/protobuf/runtime/protoimpl"
-	"isthmus.dev/isthmus/api/tappb"
-	"isthmus.dev/isthmus/api/workloadpb"
+	tappb "isthmus.dev/isthmus/api/tappb"
+	workloadpb "isthmus.dev/isthmus/api/workloadpb"
 	reflect "reflect"
 	unsafe "unsafe"
 )

@@ -11,8 +11,8 @@ import (
 	grpc "google.golang.org/grpc"
 	codes "google.golang.org/grpc/codes"
 	status "google.golang.org/grpc/status"
-	"isthmus.dev/isthmus/api/tappb"
-	"isthmus.dev/isthmus/api/workloadpb"
+	tappb "isthmus.dev/isthmus/api/tappb"
+	workloadpb "isthmus.dev/isthmus/api/workloadpb"
 )
 
 // This is a compile-time assertion to ensure that this generated file
