@@ -58,7 +58,7 @@ func TestCheckAndHealth(t *testing.T) {
 			t.Errorf("%s says no hint", c.GetId())
 		}
 	}
-	if diff := cmp.Diff([]string{"registry ok", "state ok", "federation ok", "peers warn", "services ok"}, got); diff != "" {
+	if diff := cmp.Diff([]string{"registry ok", "state ok", "federation ok", "peers warn", "services ok", "proxies ok"}, got); diff != "" {
 		t.Errorf("-want +got:\n%s", diff)
 	}
 	served, err := healthpb.NewHealthClient(l.conn).Check(t.Context(), &healthpb.HealthCheckRequest{})

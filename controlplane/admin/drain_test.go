@@ -46,7 +46,7 @@ func TestApplyWarnsOfConnectionsThatClose(t *testing.T) {
 	}
 	name := mesh.ObjectName{Kind: config.KindAuthorizationPolicy, Namespace: "shop", Name: "deny"}
 	value, _ := config.Compile(registry.objects[name].Object())
-	state = state.Apply(mesh.SetObject{Name: name, Value: value})
+	s.config.State = fakeState{s.config.State.Snapshot, state.Apply(mesh.SetObject{Name: name, Value: value})}
 	if got := s.drained(nil, name); len(got) != 1 || got[0].Object != name.String() {
 		t.Errorf("deleting the policy: got %+v, want one warning for it", got)
 	}
