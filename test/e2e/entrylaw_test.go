@@ -4,7 +4,6 @@ package e2e
 
 import (
 	"fmt"
-	"net"
 	"path/filepath"
 	"regexp"
 	"strings"
@@ -12,17 +11,6 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 )
-
-func echoDatagrams(conn net.PacketConn) {
-	buffer := make([]byte, 512)
-	for {
-		n, from, err := conn.ReadFrom(buffer)
-		if err != nil {
-			return
-		}
-		_, _ = conn.WriteTo(buffer[:n], from) // the client reports a loss
-	}
-}
 
 // useOutside uses each NAME or NAME=ADDRESS in every way that playOutside serves, and prints one line for each use.
 const useOutside = `import concurrent.futures as f, http.client, socket, ssl, struct, sys

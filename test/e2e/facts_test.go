@@ -4,7 +4,6 @@ package e2e
 
 import (
 	"encoding/json"
-	"errors"
 	"fmt"
 	"strings"
 	"syscall"
@@ -88,31 +87,6 @@ func listensForItself(t, whole *testing.T, d *demo) {
 	s.says(t, "shy-1 listens only on 127.0.0.1")
 	s.says(t, "hint: configure the application to listen on 0.0.0.0")
 	d.warned(t, "west", "only on 127.0.0.1", "shop/shy-1")
-}
-
-// playBusy serves one request after the other on port 8000, 0.3 s each, and lets one more connection wait.
-func playBusy() error {
-	fd, err := syscall.Socket(syscall.AF_INET, syscall.SOCK_STREAM, 0)
-	if err != nil {
-		return err
-	}
-	if err := errors.Join(syscall.Bind(fd, &syscall.SockaddrInet4{Port: 8000}), syscall.Listen(fd, 1)); err != nil {
-		return err
-	}
-	for {
-		conn, _, err := syscall.Accept(fd)
-		if err != nil {
-			return err
-		}
-		// A connection that is kept for later and says nothing keeps nobody else waiting for ever.
-		_ = syscall.SetsockoptTimeval(conn, syscall.SOL_SOCKET, syscall.SO_RCVTIMEO, &syscall.Timeval{Sec: 1})
-		request := make([]byte, 64<<10)
-		if n, err := syscall.Read(conn, request); err == nil && n > 0 {
-			time.Sleep(300 * time.Millisecond)
-			_, _ = syscall.Write(conn, []byte("HTTP/1.1 200 OK\r\nContent-Length: 2\r\nConnection: close\r\n\r\nok")) // the caller may have given up
-		}
-		_ = syscall.Close(conn)
-	}
 }
 
 // staysThough: the only instance is never taken out of service for being late.

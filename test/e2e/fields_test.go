@@ -4,7 +4,6 @@ package e2e
 
 import (
 	"fmt"
-	"net/http"
 	"os"
 	"slices"
 	"strconv"
@@ -12,38 +11,6 @@ import (
 	"testing"
 	"time"
 )
-
-// playFields are a server that answers what reached it, or 503 if it is broken, and a client that sends requests of [fieldCases].
-func playFields(role string, args []string) error {
-	if role == "fields-server" {
-		return http.ListenAndServe(args[0], http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-			w.Header().Set("X-Secret", "1")
-			w.Header().Set("X-App", "old")
-			if len(args) > 1 {
-				w.WriteHeader(http.StatusServiceUnavailable)
-			}
-			fmt.Fprintf(w, "saw %s %s host=%s %s", r.Method, r.RequestURI, r.Host, fieldsOf(r.Header))
-		}))
-	}
-	for _, c := range fieldCases {
-		host := args[0]
-		if c.frail {
-			host = args[1]
-		}
-		fmt.Printf("%q => %s\n", c.send, oneAnswer(host, fieldRequest(c.send, "a")))
-	}
-	return nil
-}
-
-// fieldRequest is the request of one of fieldCases.
-func fieldRequest(send, host string) string {
-	method, rest, _ := strings.Cut(send, " ")
-	path, fields, _ := strings.Cut(rest, " ")
-	if fields != "" {
-		fields += "\r\n"
-	}
-	return method + " " + path + " HTTP/1.1\r\nHost: " + host + "\r\n" + fields + "\r\n"
-}
 
 // fieldRules are for both services of TestHTTPFields, in the namespace of the callers.
 const fieldRules = `
@@ -84,32 +51,6 @@ spec:
     route: [{destination: {host: frail.strangers.svc.clusterset.local}}]
   - {retries: {attempts: 4, retryOn: 5xx}, route: [{destination: {host: frail.strangers.svc.clusterset.local}}]}
 `
-
-// fieldCases are requests as "method path fields", with parts of what is answered and what is not in it.
-var fieldCases = []struct {
-	send  string
-	want  []string
-	not   string
-	frail bool // is for the service that fails in east
-}{
-	{send: "GET /headers?a x-gone: 1", want: []string{"200 ", " x-app=set,added: saw ", "host=other.example ", "x-own=1 ", "x-path=/headers?a 100% ", "x-set=new"}, not: "x-secret"},
-	{send: "GET /prefix/a?b", want: []string{"saw GET /new/a?b host=new.example "}},
-	{send: "GET /regex/one/two?b", want: []string{"saw GET /two/one?b host=a "}},
-	{send: "GET /moved?b", want: []string{"307 ", "location=https://there.example:8443/there?b:"}, not: "saw"},
-	{send: "GET /derived/b", want: []string{"301 ", "location=http://a:8000/there/b:"}, not: "saw"},
-	{send: "GET /answered", want: []string{"418 ", ": short and stout"}},
-	{send: "GET /bytes", want: []string{"200 ", "content-type=application/json", ": {}"}},
-	{send: "OPTIONS /cors access-control-request-method: GET\r\norigin: https://a.example", not: "saw", want: []string{"200 ", "access-control-allow-credentials=true",
-		"access-control-allow-headers=x-token", "access-control-allow-methods=GET", "access-control-allow-origin=https://a.example", "access-control-max-age=3600"}},
-	{send: "OPTIONS /cors access-control-request-method: GET\r\norigin: https://b.example", want: []string{"200 "}, not: "allow-origin"},
-	{send: "GET /cors origin: https://a.example", want: []string{"access-control-expose-headers=x-count", "saw GET /cors"}},
-	{send: "GET /match?v=2", want: []string{"201 "}},
-	{send: "GET /match?v=3", want: []string{"saw GET /match?v=3"}},
-	{send: "GET /match?v=2 x-no: 1", want: []string{"saw GET /match?v=2"}},
-	{send: "GET /match?v=2 x-forwarded-proto: https", want: []string{"saw GET /match?v=2"}},
-	{send: "GET /mine", want: []string{"201 "}},
-	{send: "GET /away", want: []string{"200 "}, frail: true},
-}
 
 // TestHTTPFields: each field of a VirtualService's HTTP rules acts on calls within a cluster and into another.
 func TestHTTPFields(t *testing.T) {

@@ -4,114 +4,13 @@ package e2e
 
 import (
 	"bytes"
-	"crypto/ecdsa"
-	"crypto/elliptic"
-	"crypto/rand"
-	"crypto/tls"
-	"crypto/x509"
-	"crypto/x509/pkix"
-	"encoding/pem"
 	"fmt"
-	"math/big"
-	"net"
-	"net/http"
 	"os"
 	"path/filepath"
 	"strings"
 	"testing"
 	"time"
-
-	"github.com/miekg/dns"
 )
-
-// playHabit are programs with habits that a proxy in between easily breaks. Servers listen on args[0], clients call it;
-// a client prints what it saw.
-//
-//	tls-server, tls-client          TLS of the application's own; args[1] is the file of its certificate
-//	names                           args are names with types of records, NAME/TYPE: what the pod's resolver says of each
-func playHabit(role string, args []string) error {
-	switch role {
-	case "tls-server":
-		return tlsServer(args[0], args[1])
-	case "tls-client":
-		trusted, err := os.ReadFile(args[1])
-		if err != nil {
-			return err
-		}
-		roots := x509.NewCertPool()
-		roots.AppendCertsFromPEM(trusted)
-		client := http.Client{Timeout: 10 * time.Second, Transport: &http.Transport{TLSClientConfig: &tls.Config{RootCAs: roots}}}
-		reply, err := client.Get("https://" + args[0] + "/")
-		if err != nil {
-			return err
-		}
-		fmt.Println(reply.StatusCode, reply.TLS.PeerCertificates[0].Subject.CommonName)
-		return reply.Body.Close()
-	case "names":
-		for _, question := range args {
-			fmt.Println(question, resolve(question))
-		}
-		return nil
-	}
-	return fmt.Errorf("no role %q", role)
-}
-
-func accept(address string, serve func(net.Conn)) error {
-	l, err := net.Listen("tcp", address)
-	if err != nil {
-		return err
-	}
-	for {
-		c, err := l.Accept()
-		if err != nil {
-			return err
-		}
-		go func() {
-			defer c.Close()
-			serve(c)
-		}()
-	}
-}
-
-// tlsServer serves with a certificate that it makes for its clusterset host and writes to a file.
-func tlsServer(address, file string) error {
-	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
-	if err != nil {
-		return err
-	}
-	shape := &x509.Certificate{
-		SerialNumber: big.NewInt(1), Subject: pkix.Name{CommonName: "the application's own"}, DNSNames: []string{"vault.strangers.svc.clusterset.local"},
-		NotBefore: time.Now().Add(-time.Hour), NotAfter: time.Now().Add(time.Hour), IsCA: true, BasicConstraintsValid: true,
-	}
-	der, err := x509.CreateCertificate(rand.Reader, shape, shape, key.Public(), key)
-	if err != nil {
-		return err
-	}
-	l, err := tls.Listen("tcp", address, &tls.Config{Certificates: []tls.Certificate{{Certificate: [][]byte{der}, PrivateKey: key}}})
-	if err != nil {
-		return err
-	}
-	if err := os.WriteFile(file, pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: der}), 0o644); err != nil {
-		return err
-	}
-	return http.Serve(l, http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { fmt.Fprint(w, "secret") }))
-}
-
-// resolve asks the server that resolv.conf(5) names, as any program does.
-func resolve(question string) string {
-	conf, err := dns.ClientConfigFromFile("/etc/resolv.conf")
-	if err != nil {
-		return err.Error()
-	}
-	name, kind, _ := strings.Cut(question, "/")
-	m := new(dns.Msg)
-	m.SetQuestion(dns.Fqdn(name), dns.StringToType[kind])
-	reply, err := dns.Exchange(m, net.JoinHostPort(conf.Servers[0], conf.Port))
-	if err != nil {
-		return err.Error()
-	}
-	return fmt.Sprint(dns.RcodeToString[reply.Rcode], " ", len(reply.Answer))
-}
 
 // TestHabits: programs do over the mesh what they do without one, from the server's own cluster and from another.
 func TestHabits(t *testing.T) {

@@ -3,83 +3,10 @@
 package e2e
 
 import (
-	"bufio"
-	"crypto/tls"
-	"fmt"
-	"io"
-	"net"
-	"net/http"
 	"os"
 	"strings"
 	"testing"
-	"time"
 )
-
-// playHostile is the attacker's program: it dials args[0] with server name args[1], shows the
-// certificate in file args[2], sends one request and prints what came back.
-func playHostile(args []string) error {
-	address, sni, file := args[0], args[1], args[2]
-	controlPlane := !strings.Contains(sni, "outbound_")
-	cert, err := tls.LoadX509KeyPair(file, file)
-	if err != nil {
-		return err
-	}
-	conn, err := net.DialTimeout("tcp", address, 5*time.Second)
-	if err != nil {
-		fmt.Println("refused: connect:", err)
-		return nil
-	}
-	defer func() { _ = conn.Close() }()
-	_ = conn.SetDeadline(time.Now().Add(5 * time.Second))
-	var sessions sessions
-	defer func() {
-		if sessions.given {
-			fmt.Println("a session to resume was given")
-		}
-	}()
-	config := &tls.Config{
-		ServerName: sni, MinVersion: tls.VersionTLS13, ClientSessionCache: &sessions,
-		// The attacker does not care who answers. GetClientCertificate shows the certificate
-		// whatever authorities the server asks for.
-		InsecureSkipVerify:   true, //nolint:gosec // see above
-		GetClientCertificate: func(*tls.CertificateRequestInfo) (*tls.Certificate, error) { return &cert, nil },
-	}
-	if controlPlane {
-		config.NextProtos = []string{"h2"}
-	}
-	c := tls.Client(conn, config)
-	if controlPlane { // a member is answered with HTTP/2 settings (RFC 9113 §3.4)
-		frame := make([]byte, 9)
-		_, err := c.Write([]byte("PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n\x00\x00\x00\x04\x00\x00\x00\x00\x00"))
-		if err == nil {
-			_, err = io.ReadFull(c, frame)
-		}
-		if err != nil {
-			fmt.Println("refused: control plane:", err)
-			return nil
-		}
-		fmt.Println("answered: frame", frame[3])
-		return nil
-	}
-	if _, err := fmt.Fprintf(c, "GET / HTTP/1.1\r\nHost: %s\r\nConnection: close\r\n\r\n", strings.TrimPrefix(sni, "s0.")); err != nil {
-		fmt.Println("refused: handshake:", err)
-		return nil
-	}
-	resp, err := http.ReadResponse(bufio.NewReader(c), nil)
-	if err != nil {
-		fmt.Println("refused: response:", err)
-		return nil
-	}
-	fmt.Println("answered:", resp.StatusCode)
-	return nil
-}
-
-// sessions notes whether a server gives any to resume. A certificate would get in by one that has ended since.
-type sessions struct{ given bool }
-
-func (*sessions) Get(string) (*tls.ClientSessionState, bool) { return nil, false }
-
-func (s *sessions) Put(_ string, state *tls.ClientSessionState) { s.given = s.given || state != nil }
 
 // TestHostile holds up forged server names and forged leaves to a live gateway and a
 // live sidecar. Each has a counterpart that must be answered, so that a refusal proves something.

@@ -13,9 +13,7 @@ import (
 	"net/http"
 	"os"
 	"path/filepath"
-	"slices"
 	"strings"
-	"sync"
 	"testing"
 	"time"
 )
@@ -206,39 +204,4 @@ func callAsIstio(dialer, address, serverName string, offer []string, pair []byte
 		err = errors.New(response.Status)
 	}
 	return string(body), errors.Join(err, response.Body.Close())
-}
-
-// playIstioServer responds with the client's application protocols and identity. With a key pair it is Istio's sidecar and
-// its application; without one it is the application behind our sidecar.
-func playIstioServer(args []string) error {
-	var offered sync.Map // by the client's address
-	server := &http.Server{Handler: http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		_, peer, _ := strings.Cut(r.Header.Get("X-Forwarded-Client-Cert"), "URI=")
-		protocols, _ := offered.LoadOrStore(r.RemoteAddr, "plain")
-		if r.TLS != nil {
-			peer = r.TLS.PeerCertificates[0].URIs[0].String()
-		}
-		_, _ = fmt.Fprint(w, protocols, " ", peer)
-	})}
-	failed := make(chan error)
-	for port := 8000; port <= 8003; port++ {
-		l, err := net.Listen("tcp4", fmt.Sprint(":", port))
-		if err != nil {
-			return err
-		}
-		if len(args) > 0 {
-			greet := func(h *tls.ClientHelloInfo) (*tls.Certificate, error) {
-				if !slices.Contains(h.SupportedProtos, "istio") || slices.Contains(h.SupportedProtos, "istio-peer-exchange") {
-					return nil, fmt.Errorf("the client offers %v", h.SupportedProtos)
-				}
-				offered.Store(h.Conn.RemoteAddr().String(), strings.Join(h.SupportedProtos, ","))
-				pair, err := tls.LoadX509KeyPair(args[0], args[0])
-				return &pair, err
-			}
-			l = tls.NewListener(l, &tls.Config{ClientAuth: tls.RequireAnyClientCert, GetCertificate: greet})
-		}
-		go func() { failed <- server.Serve(l) }()
-	}
-	fmt.Println("ready")
-	return <-failed
 }

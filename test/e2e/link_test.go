@@ -3,168 +3,17 @@
 package e2e
 
 import (
-	"bufio"
-	"context"
-	"crypto/tls"
 	"encoding/json"
 	"errors"
 	"fmt"
-	"io"
-	"log"
-	"net"
-	"net/http"
 	"os"
 	"path/filepath"
 	"strings"
 	"testing"
 	"time"
 
-	"github.com/spiffe/go-spiffe/v2/bundle/spiffebundle"
-	"github.com/spiffe/go-spiffe/v2/federation"
-	"github.com/spiffe/go-spiffe/v2/spiffeid"
-	"github.com/spiffe/go-spiffe/v2/spiffetls/tlsconfig"
-
 	"isthmus.dev/isthmus/demo/control"
-	"isthmus.dev/isthmus/test/kit/fakes"
 )
-
-// partnerAsk is what the program of another trust domain is to do; it answers with one string. What it is made of is go-spiffe
-// and an authority of its own: nothing of ours.
-type partnerAsk struct {
-	Do string // bundle, serve, prepare, activate, retire, call, hold, held
-	At string // address
-	// For a call: the server name, who to say to be, the trust domain that has to answer and its bundle.
-	SNI      string
-	As, DNS  []string
-	Of, Told string
-	TCP      bool
-}
-
-func playPartner(args []string) error {
-	d, err := fakes.NewPartner(args[0])
-	if err != nil {
-		return err
-	}
-	var held net.Conn
-	answers, out := json.NewDecoder(os.Stdin), json.NewEncoder(os.Stdout)
-	for {
-		var ask partnerAsk
-		if err := answers.Decode(&ask); err != nil {
-			if errors.Is(err, io.EOF) {
-				return nil
-			}
-			return err
-		}
-		said, err := "", error(nil)
-		switch ask.Do {
-		case "bundle":
-			var b []byte
-			b, err = d.Bundle().Marshal()
-			said = string(b)
-		case "serve":
-			err = publish(d, ask.At)
-		case "prepare":
-			err = d.Prepare()
-		case "activate":
-			d.Activate()
-		case "retire":
-			d.Retire()
-		case "call":
-			var c net.Conn
-			if said, c, err = callAs(d, ask); c != nil {
-				_ = c.Close()
-			}
-		case "hold":
-			said, held, err = callAs(d, ask)
-		case "held": // nothing is said on it: either it ends or the time does
-			_ = held.SetReadDeadline(time.Now().Add(100 * time.Millisecond))
-			if _, err := held.Read(make([]byte, 1)); err != nil && !errors.Is(err, os.ErrDeadlineExceeded) {
-				said = "closed"
-			}
-		}
-		if err != nil {
-			said = "refused: " + err.Error()
-		}
-		if err := out.Encode(said); err != nil {
-			return err
-		}
-	}
-}
-
-// publish serves the bundle with https_spiffe.
-func publish(d *fakes.Partner, at string) error {
-	handler, err := federation.NewHandler(d.ID, d)
-	if err != nil {
-		return err
-	}
-	l, err := tls.Listen("tcp", at, &tls.Config{MinVersion: tls.VersionTLS12, GetCertificate: func(*tls.ClientHelloInfo) (*tls.Certificate, error) {
-		return d.Certificate([]string{d.ID.IDString() + "/spire/server"})
-	}})
-	if err == nil {
-		go func() {
-			_ = (&http.Server{Handler: handler, ReadHeaderTimeout: time.Second, ErrorLog: log.New(io.Discard, "", 0)}).Serve(l)
-		}()
-	}
-	return err
-}
-
-// callAs makes one request through a gateway, and says who the service took the caller for.
-func callAs(d *fakes.Partner, ask partnerAsk) (string, net.Conn, error) {
-	cert, err := d.Certificate(ask.As, ask.DNS...)
-	if err != nil {
-		return "", nil, err
-	}
-	td, err := spiffeid.TrustDomainFromString(ask.Of)
-	if err != nil {
-		return "", nil, err
-	}
-	known, err := spiffebundle.Parse(td, []byte(ask.Told))
-	if err != nil {
-		return "", nil, err
-	}
-	config := &tls.Config{
-		ServerName: ask.SNI, MinVersion: tls.VersionTLS13, InsecureSkipVerify: true, //nolint:gosec // verified by SPIFFE ID, below
-		VerifyPeerCertificate: tlsconfig.VerifyPeerCertificate(known, tlsconfig.AuthorizeMemberOf(td)),
-		GetClientCertificate:  func(*tls.CertificateRequestInfo) (*tls.Certificate, error) { return cert, nil },
-	}
-	if ask.TCP {
-		c, err := tls.DialWithDialer(&net.Dialer{Timeout: 5 * time.Second}, "tcp", ask.At, config)
-		if err != nil {
-			return "", nil, err
-		}
-		_ = c.SetDeadline(time.Now().Add(5 * time.Second))
-		line, err := bufio.NewReader(c).ReadString('\n')
-		if err != nil {
-			_ = c.Close()
-			return "", nil, err
-		}
-		return answered([]byte(line)), c, nil
-	}
-	client := &http.Client{Timeout: 5 * time.Second, Transport: &http.Transport{
-		TLSClientConfig: config, ForceAttemptHTTP2: true, DisableKeepAlives: true,
-		DialContext: func(ctx context.Context, _, _ string) (net.Conn, error) {
-			return new(net.Dialer).DialContext(ctx, "tcp", ask.At)
-		},
-	}}
-	r, err := client.Get("https://service/")
-	if err != nil {
-		return "", nil, err
-	}
-	defer func() { _ = r.Body.Close() }()
-	body, err := io.ReadAll(r.Body)
-	if err == nil && r.StatusCode != http.StatusOK {
-		err = errors.New(r.Status)
-	}
-	return answered(body), nil, err
-}
-
-func answered(doc []byte) string {
-	var said struct{ Service, Cluster, Peer string }
-	if err := json.Unmarshal(doc, &said); err != nil {
-		return "refused: " + err.Error()
-	}
-	return strings.TrimSpace(said.Service + " of " + said.Cluster + " answers " + said.Peer)
-}
 
 // partnership is a trust domain that is no member, of which the test knows what its people would tell.
 type partnership struct {

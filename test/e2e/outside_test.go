@@ -6,64 +6,11 @@ import (
 	"crypto/tls"
 	"crypto/x509"
 	"fmt"
-	"net"
-	"net/http"
 	"net/http/httptest"
 	"slices"
 	"testing"
 	"time"
-
-	"github.com/miekg/dns"
 )
-
-// playOutside is a machine that knows nothing of any mesh: HTTP, a server that speaks first, and a name server that says of every
-// name that it is this machine's.
-func playOutside(address string) error {
-	raw, err := net.Listen("tcp", fmt.Sprintf("%s:%d", address, outsideRaw))
-	if err != nil {
-		return err
-	}
-	go func() {
-		for {
-			c, err := raw.Accept()
-			if err != nil {
-				return
-			}
-			fmt.Fprintln(c, `{"service":"outside","instance":"outside","cluster":"nowhere"}`)
-			_ = c.Close()
-		}
-	}()
-	names := &dns.Server{Addr: fmt.Sprintf("%s:%d", address, outsideNames), Net: "udp", Handler: dns.HandlerFunc(serveOutsideDNS)}
-	datagrams, err := net.ListenPacket("udp", fmt.Sprintf("%s:%d", address, outsideRaw))
-	if err != nil {
-		return err
-	}
-	go echoDatagrams(datagrams)
-	go func() { _ = names.ListenAndServe() }()
-	accept := http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		w.Header().Set("Seen-Host", r.Host)
-		w.Header().Set("Seen-Target", r.RequestURI)
-		w.WriteHeader(http.StatusAccepted)
-	})
-	secure := httptest.NewUnstartedServer(accept) // its certificate is vouched for by nobody
-	if secure.Listener, err = net.Listen("tcp", fmt.Sprintf("%s:%d", address, outsideTLS)); err != nil {
-		return err
-	}
-	secure.StartTLS()
-	mutual := httptest.NewUnstartedServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		if r.TLS.PeerCertificates[0].Subject.CommonName != "billing.example" {
-			w.WriteHeader(http.StatusForbidden)
-			return
-		}
-		accept(w, r)
-	}))
-	mutual.TLS = &tls.Config{ClientAuth: tls.RequireAnyClientCert}
-	if mutual.Listener, err = net.Listen("tcp", fmt.Sprintf("%s:%d", address, outsideMTLS)); err != nil {
-		return err
-	}
-	mutual.StartTLS()
-	return http.ListenAndServe(fmt.Sprintf("%s:%d", address, outsideWeb), accept)
-}
 
 // TestOutside: programs reach what is outside of the mesh as entries, rules and the outbound policy say.
 func TestOutside(t *testing.T) {

@@ -3,86 +3,11 @@
 package e2e
 
 import (
-	"errors"
 	"fmt"
-	"io"
-	"net"
-	"net/http"
 	"os"
-	"slices"
-	"strconv"
-	"strings"
 	"testing"
 	"time"
 )
-
-// playPorts runs the programs of TestProxyPorts.
-func playPorts(role string, args []string) error {
-	switch role {
-	case "ports-server": // reports the pod's listening ports on each port in args
-		failed := make(chan error)
-		for _, port := range args {
-			go func() {
-				failed <- http.ListenAndServe(":"+port, http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
-					listening, _ := podSockets()
-					fmt.Fprint(w, strings.Join(listening, " "))
-				}))
-			}()
-		}
-		return <-failed
-	case "ports-dialer": // holds one connection to each port of the proxy, here and in the pod args[0]
-		return dialProxyPorts(args[0])
-	}
-	return fmt.Errorf("no role %s", role)
-}
-
-// podSockets returns the listening TCP ports of this network namespace, and the number of its open connections.
-func podSockets() (listening []string, open int) {
-	for _, file := range []string{"/proc/net/tcp", "/proc/net/tcp6"} {
-		table, _ := os.ReadFile(file)
-		for line := range strings.Lines(string(table)) {
-			switch f := strings.Fields(line); f[3] {
-			case "0A":
-				port, _ := strconv.ParseUint(f[1][strings.IndexByte(f[1], ':')+1:], 16, 16)
-				listening = append(listening, fmt.Sprint(port))
-			case "01":
-				open++
-			}
-		}
-	}
-	slices.Sort(listening)
-	return slices.Compact(listening), open
-}
-
-// dialProxyPorts sends a line to every port that a proxy listens on, and waits until the peer closes the connection.
-// A port that loops keeps the connection open until its listener is full.
-func dialProxyPorts(remote string) error {
-	ports, _ := podSockets()
-	if !slices.Contains(ports, "15001") || !slices.Contains(ports, "15006") {
-		return fmt.Errorf("the sidecar listens on %v", ports)
-	}
-	outward, err := net.Dial("udp", remote+":9")
-	if err != nil {
-		return err
-	}
-	own := outward.LocalAddr().(*net.UDPAddr).IP.String()
-	var errs []error
-	for _, host := range []string{"127.0.0.1", "127.0.0.2", own, remote} {
-		for _, port := range ports {
-			conn, err := net.Dial("tcp", net.JoinHostPort(host, port))
-			if err != nil {
-				continue // it does not listen on that address
-			}
-			_, _ = io.WriteString(conn, "\x00\x01x\r\n\r\n") // malformed in HTTP and in DNS
-			_ = conn.SetReadDeadline(time.Now().Add(30 * time.Second))
-			if _, err := io.Copy(io.Discard, conn); errors.Is(err, os.ErrDeadlineExceeded) {
-				errs = append(errs, fmt.Errorf("%s:%s keeps the connection open", host, port))
-			}
-			conn.Close()
-		}
-	}
-	return errors.Join(errs...)
-}
 
 // TestProxyPorts runs workloads in PERMISSIVE mode, the default on Kubernetes, behind real redirect rules.
 func TestProxyPorts(t *testing.T) {

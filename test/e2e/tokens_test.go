@@ -5,22 +5,12 @@ package e2e
 import (
 	"fmt"
 	"maps"
-	"net/http"
 	"syscall"
 	"testing"
 	"time"
 
 	"isthmus.dev/isthmus/test/kit/fakes"
 )
-
-// playDoorman answers copies of requests: who says the word may go on.
-func playDoorman(args []string) error {
-	return http.ListenAndServe(args[0], http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		if r.Header.Get("X-Word") != "please" {
-			w.WriteHeader(http.StatusForbidden)
-		}
-	}))
-}
 
 // TestWhatRequestsBring: tokens, a server that decides and limits let callers in or not, from the cluster itself and from another. North's
 // reviews are those that answer east.

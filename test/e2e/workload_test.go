@@ -4,11 +4,8 @@ package e2e
 
 import (
 	"bytes"
-	"encoding/json"
 	"errors"
 	"fmt"
-	"io"
-	"net/http"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -18,74 +15,6 @@ import (
 	"testing"
 	"time"
 )
-
-// playHTTP is what a stranger's HTTP programs do; none of them knows of a mesh.
-//
-//	mirror ADDRESS NAME      answers its name, and who its sidecar says is calling
-//	self ADDRESS NAME URL    is a mirror, calls the URL until it answers, prints that and ends
-//	load URL NAME            calls the URL one request after the other until NAME answers steadily, prints who
-//	                         answered first, and at last how often each did
-func playHTTP(role string, args []string) error {
-	client := http.Client{Timeout: 5 * time.Second}
-	get := func(url string) (string, error) {
-		reply, err := client.Get(url)
-		if err != nil {
-			return "", err
-		}
-		body, err := io.ReadAll(reply.Body)
-		if err := errors.Join(err, reply.Body.Close()); err != nil {
-			return "", err
-		}
-		if reply.StatusCode != http.StatusOK {
-			return "", errors.New(reply.Status)
-		}
-		return string(body), nil
-	}
-	if role == "load" {
-		const steady = 50 // answers in a row
-		counts := map[string]int{}
-		for row, end := 0, time.Now().Add(30*time.Second); row < steady && time.Now().Before(end); time.Sleep(5 * time.Millisecond) {
-			body, err := get(args[0])
-			if err != nil {
-				body = "error: " + err.Error()
-			}
-			who, _, _ := strings.Cut(body, " called")
-			if len(counts) == 0 {
-				fmt.Println("first:", who)
-			}
-			counts[who]++
-			if row++; who != args[1] {
-				row = 0
-			}
-		}
-		return json.NewEncoder(os.Stdout).Encode(counts)
-	}
-	serve := func() error {
-		return http.ListenAndServe(args[0], http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-			fmt.Fprintf(w, "%s called by %s", args[1], r.Header.Get("X-Forwarded-Client-Cert"))
-		}))
-	}
-	if role == "mirror" {
-		return serve()
-	}
-	failed := make(chan error, 1)
-	go func() { failed <- serve() }()
-	for deadline := time.Now().Add(30 * time.Second); ; time.Sleep(50 * time.Millisecond) {
-		body, err := get(args[2])
-		if err == nil {
-			fmt.Println(body)
-			return nil
-		}
-		if time.Now().After(deadline) {
-			return err
-		}
-		select {
-		case err := <-failed:
-			return err
-		default:
-		}
-	}
-}
 
 // TestWorkload is `workload run` as whoever runs it meets it: what passes through,
 // what is left behind, and what is refused.
