@@ -1,4 +1,4 @@
-# Where the wire formats are. Imports are written from the root of the clone: import "api/document/document.proto".
+# Where the wire formats are. Imports are written from the root of the clone: import "api/peer/documentpb/document.proto".
 version: v2
 modules:
   - path: .
@@ -13,7 +13,7 @@ lint:
     - MESSAGE_PASCAL_CASE
     - SERVICE_PASCAL_CASE
   except:
-    # A service is declared apart from its messages (api/rpc/admin and api/admin, one proto package), so that pure
+    # A service is declared apart from its messages (api/rpc/adminrpc and api/adminpb, one proto package), so that pure
     # packages can use the messages without linking gRPC.
     - PACKAGE_DIRECTORY_MATCH
     - DIRECTORY_SAME_PACKAGE

@@ -124,7 +124,7 @@ func (f federationServer) ListClusters(ctx context.Context, r *adminpb.ListClust
 func (s *trustServer) TrustStatus(ctx context.Context, r *adminpb.TrustStatusRequest) (*adminpb.TrustStatusResponse, error) {
 	m, err := s.config.moment(r)
 	if err != nil || m.then == nil {
-		return ask(ctx, err, r, s.Trust.TrustStatus)
+		return ask(ctx, err, r, s.ScheduledTrust.TrustStatus)
 	}
 	return decoded(m.then.Trust, &adminpb.TrustStatusResponse{})
 }

@@ -14,7 +14,7 @@ stop() {
 trap stop EXIT
 trap 'exit 0' INT TERM
 mkdir -p "$work/config"
-cp "$root/api/limit/server.yaml" "$work/config/isthmus.yaml"
+cp "$root/api/crdpb/server.yaml" "$work/config/isthmus.yaml"
 
 LD_LIBRARY_PATH=$root/.tools/redis "$root/.tools/redis/redis-server" --port 0 --unixsocket "$work/redis" --save '' --appendonly no --dir "$work" --loglevel warning &
 redis=$!
