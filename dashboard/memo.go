@@ -118,7 +118,8 @@ func (c *memoConn) fill(ctx context.Context, method, key string, e *entry, fetch
 }
 
 // NewStream implements [grpc.ClientConnInterface]. It shares the lists that arrive in parts. Pages do not watch events.
-func (c *memoConn) NewStream(ctx context.Context, desc *grpc.StreamDesc, method string, options ...grpc.CallOption) (grpc.ClientStream, error) {
+func (c *memoConn) NewStream(ctx context.Context, desc *grpc.StreamDesc, method string,
+	options ...grpc.CallOption) (grpc.ClientStream, error) {
 	if method != adminrpc.Mesh_Edges_FullMethodName && method != adminrpc.Mesh_Events_FullMethodName {
 		return c.conn.NewStream(ctx, desc, method, options...)
 	}

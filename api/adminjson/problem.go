@@ -73,7 +73,8 @@ type ProblemService struct {
 
 // ProblemReportOf orders a list and judges it.
 func ProblemReportOf(list *adminpb.ProblemList) ProblemReport {
-	out := ProblemReport{Health: string(health.Well), Verdict: "no problems", Current: !list.GetStale(), Items: []Problem{}, Advice: []Problem{}}
+	out := ProblemReport{Health: string(health.Well), Verdict: "no problems", Current: !list.GetStale(), Items: []Problem{},
+		Advice: []Problem{}}
 	critical := 0
 	for _, p := range slices.SortedFunc(slices.Values(list.GetItems()), compare) {
 		if p.GetSeverity() == Advice {

@@ -92,7 +92,8 @@ func (r *Redactor) remember(value string) {
 	}
 	for _, v := range values {
 		isName := strings.HasPrefix(v, "/") || strings.HasPrefix(v, "x-") // of a file or a header
-		if len(v) < minKnownLength || len(v) > maxKnownLength || isName || r.known[v] || strings.Contains(v, redactedMark) || len(r.known) >= maxKnown {
+		if len(v) < minKnownLength || len(v) > maxKnownLength || isName || r.known[v] || strings.Contains(v, redactedMark) ||
+			len(r.known) >= maxKnown {
 			continue
 		}
 		if r.known == nil {

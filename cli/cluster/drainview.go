@@ -65,7 +65,8 @@ var stayReasons = map[string]string{
 func docOfDrain(before, last *adminrpc.DrainStatusResponse, complete bool, took time.Duration) drainDoc {
 	doc := drainDoc{
 		Cluster: last.GetCluster(), Drained: last.GetDrained(), Complete: complete, Flows: []drainFlowDoc{}, Sessions: []drainSessionDoc{},
-		Pending: terminal.OrEmpty(last.GetPending()), Unreachable: terminal.OrEmpty(last.GetUnreachable()), Ms: float64(took.Microseconds()) / 1000,
+		Pending: terminal.OrEmpty(last.GetPending()), Unreachable: terminal.OrEmpty(last.GetUnreachable()),
+		Ms: float64(took.Microseconds()) / 1000,
 	}
 	if before == nil {
 		return doc

@@ -44,7 +44,8 @@ func (d *problemsDoc) print(p *terminal.Printer) {
 	for i := range d.Problems {
 		item := &d.Problems[i]
 		p.Printf("%d. [%s] %s\n", i+1, terminal.Clean(item.Severity), terminal.Clean(item.Summary))
-		services := terminal.Map(item.Services, func(s adminjson.ProblemService) string { return strings.TrimPrefix(s.Namespace+"/"+s.Name, "/") })
+		services := terminal.Map(item.Services,
+			func(s adminjson.ProblemService) string { return strings.TrimPrefix(s.Namespace+"/"+s.Name, "/") })
 		if item.Kind != "cluster" && len(services) > 0 {
 			services = services[1:] // the summary names it
 		}

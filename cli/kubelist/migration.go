@@ -116,7 +116,8 @@ func MigrationOf(inventory istio.Inventory) migrate.Input {
 		return o["kind"] != "Pod" && o["kind"] != config.KindWorkloadEntry
 	})
 	return migrate.Input{
-		InCluster: true, Objects: inventory.Objects, Denied: inventory.Denied, ClusterDomain: domain, Pods: registry.ContentsOf(pods, domain).Meshed,
+		InCluster: true, Objects: inventory.Objects, Denied: inventory.Denied, ClusterDomain: domain,
+		Pods: registry.ContentsOf(pods, domain).Meshed,
 		Analyze: func(objects []map[string]any, settings map[string]any) []mesh.Finding {
 			after := registry.ContentsOf(append(slices.Clip(objects), settings), domain)
 			reported := slices.DeleteFunc(after.Reported, func(f mesh.Finding) bool { return !slices.Contains(outlasting, f.Code) })

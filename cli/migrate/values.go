@@ -127,7 +127,8 @@ func (p *planner) accountForValues() {
 			return true
 		})
 		for _, fix := range slices.Sorted(maps.Keys(lost)) {
-			f := r.finding(codeValue, "", "not carried over: "+hint.Several(slices.Compact(slices.Sorted(slices.Values(lost[fix]))), maxDropped), fix)
+			names := slices.Compact(slices.Sorted(slices.Values(lost[fix])))
+			f := r.finding(codeValue, "", "not carried over: "+hint.Several(names, maxDropped), fix)
 			f.Level = mesh.LevelWarning
 			p.Warnings = append(p.Warnings, f)
 		}

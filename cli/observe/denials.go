@@ -33,7 +33,8 @@ func docOfDenials(d *adminpb.Denials) deniedDoc {
 
 func docOfSource(p *adminpb.Party) sourceDoc {
 	return sourceDoc{
-		terminal.Optional(p.GetCluster()), terminal.Optional(p.GetNamespace()), terminal.Optional(p.GetWorkload()), terminal.Optional(p.GetPrincipal()),
+		terminal.Optional(p.GetCluster()), terminal.Optional(p.GetNamespace()),
+		terminal.Optional(p.GetWorkload()), terminal.Optional(p.GetPrincipal()),
 	}
 }
 

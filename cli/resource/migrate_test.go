@@ -76,7 +76,8 @@ func (c *istioCluster) runWithStderr(t testing.TB, stdin string, args ...string)
 		args = append(args, "-")
 	}
 	var out, errs strings.Builder
-	streams := command.Config{In: strings.NewReader(stdin), Out: &out, Err: &errs, Env: func(string) string { return "" }, DefaultSocket: "/none"}
+	streams := command.Config{In: strings.NewReader(stdin), Out: &out, Err: &errs, Env: func(string) string { return "" },
+		DefaultSocket: "/none"}
 	streams.Tunnel = func(command.Kubernetes) (command.Tunnel, error) {
 		return command.Tunnel{}, errors.New("no control plane")
 	}

@@ -252,7 +252,8 @@ func TestMigratePrintsEveryCommand(t *testing.T) {
 func TestMigrateRepairsWhatIstioLeftBehind(t *testing.T) {
 	c := &istioCluster{injectors: migrate.Injectors{
 		Webhooks:   []migrate.Webhook{{Mesh: migrate.Istio, Object: "validator", Dead: true}},
-		Namespaces: map[string]migrate.Labels{"shop": {"istio-injection": "enabled"}}, Pods: []migrate.InjectedPod{{Namespace: "shop", Name: "a"}},
+		Namespaces: map[string]migrate.Labels{"shop": {"istio-injection": "enabled"}},
+		Pods:       []migrate.InjectedPod{{Namespace: "shop", Name: "a"}},
 	}}
 	c.install()
 	c.objects = validator("") + manifest("apps/v1 Deployment", "isthmus-system/isthmus-controlplane", "",

@@ -71,7 +71,8 @@ func twoPrimaries(t *testing.T) primaries {
 
 func (all primaries) run(t *testing.T, args ...string) (out string, code int) {
 	var text strings.Builder
-	streams := command.Config{In: strings.NewReader(""), Out: &text, Err: &text, Env: func(string) string { return "" }, DefaultSocket: "/none"}
+	streams := command.Config{In: strings.NewReader(""), Out: &text, Err: &text, Env: func(string) string { return "" },
+		DefaultSocket: "/none"}
 	streams.Tunnel = func(command.Kubernetes) (command.Tunnel, error) {
 		return command.Tunnel{}, errors.New("no control plane")
 	}

@@ -28,7 +28,8 @@ type expiringTrust struct {
 	responded bool
 }
 
-func (e *expiringTrust) TrustStatus(context.Context, *adminpb.TrustStatusRequest, ...grpc.CallOption) (*adminpb.TrustStatusResponse, error) {
+func (e *expiringTrust) TrustStatus(context.Context, *adminpb.TrustStatusRequest,
+	...grpc.CallOption) (*adminpb.TrustStatusResponse, error) {
 	if e.responded {
 		return nil, status.Error(codes.DeadlineExceeded, "context deadline exceeded")
 	}

@@ -64,7 +64,8 @@ Exactly one of them is the authority then, and you can repeat the command. If NA
 			if err != nil {
 				return err
 			}
-			doc := transferDoc{r.GetFrom(), r.GetAuthority(), r.GetTerm(), r.GetSeq(), terminal.OrEmpty(r.GetTokens()), terminal.OrEmpty(r.GetPending())}
+			doc := transferDoc{r.GetFrom(), r.GetAuthority(), r.GetTerm(), r.GetSeq(), terminal.OrEmpty(r.GetTokens()),
+				terminal.OrEmpty(r.GetPending())}
 			return g.Printer.Print(terminal.View{Doc: doc, Names: []string{"cluster/" + doc.Authority}, Text: doc.print})
 		},
 	}

@@ -49,8 +49,8 @@ func (r MeshConfigField) For(value string) Verdict {
 // MeshConfigFields returns the rows.
 func MeshConfigFields() []MeshConfigField { return slices.Clone(rows) }
 
-// MeshConfigFieldOf returns the row of a path such as defaultConfig.concurrency, or of its nearest listed ancestor. A message whose fields have
-// different verdicts, such as defaultConfig, may have no row.
+// MeshConfigFieldOf returns the row of a path such as defaultConfig.concurrency, or of its nearest listed ancestor. A
+// message whose fields have different verdicts, such as defaultConfig, may have no row.
 func MeshConfigFieldOf(path string) (MeshConfigField, bool) {
 	for {
 		if i := slices.IndexFunc(rows, func(r MeshConfigField) bool { return r.Path == path }); i >= 0 {

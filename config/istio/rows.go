@@ -24,11 +24,11 @@ func unsupported(prefix, names, note string, except ...string) []MeshConfigField
 }
 
 const (
-	proxyConfigField = "defaultConfig."
-	connections      = proxyConfigField + "connectionSettings."
-	headers          = proxyConfigField + "proxyHeaders."
-	tracing          = proxyConfigField + "tracing."
-	provider         = "extensionProviders."
+	ofProxy     = "defaultConfig."
+	connections = ofProxy + "connectionSettings."
+	headers     = ofProxy + "proxyHeaders."
+	tracing     = ofProxy + "tracing."
+	provider    = "extensionProviders."
 
 	collector = "proxies send spans and OpenTelemetry logs to the control plane, which forwards them by OTLP; " +
 		"add --otlp-endpoint with your collector to the Helm value controlPlane.args"
@@ -42,18 +42,20 @@ var rows = slices.Concat(
 	each(MeshConfigField{Protects: true}, `rootNamespace trustDomain trustDomainAliases outboundTrafficPolicy pathNormalization
 		defaultServiceExportTo serviceSettings defaultConfig.gatewayTopology.numTrustedProxies
 		defaultConfig.gatewayTopology.proxyProtocol`),
-	each(MeshConfigField{Path: connections, Protects: true}, "httpMergeSlashes httpPathWithEscapedSlashesAction httpHeadersWithUnderscoresAction"),
-	each(MeshConfigField{}, `defaultVirtualServiceExportTo defaultDestinationRuleExportTo localityLbSetting protocolDetectionTimeout tcpKeepalive
-		enableTracing accessLogFile accessLogFormat accessLogEncoding defaultProviders`),
-	each(MeshConfigField{Path: provider}, "name envoyExtAuthzHttp envoyExtAuthzGrpc envoyFileAccessLog envoyOtelAls opentelemetry zipkin prometheus"),
-	each(MeshConfigField{Path: proxyConfigField}, `connectionSettings gatewayTopology.forwardClientCertDetails proxyHeaders.preserveHttp1HeaderCase
+	each(MeshConfigField{Path: connections, Protects: true},
+		"httpMergeSlashes httpPathWithEscapedSlashesAction httpHeadersWithUnderscoresAction"),
+	each(MeshConfigField{}, `defaultVirtualServiceExportTo defaultDestinationRuleExportTo localityLbSetting protocolDetectionTimeout
+		tcpKeepalive enableTracing accessLogFile accessLogFormat accessLogEncoding defaultProviders`),
+	each(MeshConfigField{Path: provider},
+		"name envoyExtAuthzHttp envoyExtAuthzGrpc envoyFileAccessLog envoyOtelAls opentelemetry zipkin prometheus"),
+	each(MeshConfigField{Path: ofProxy}, `connectionSettings gatewayTopology.forwardClientCertDetails proxyHeaders.preserveHttp1HeaderCase
 		tracing.sampling tracing.customTags tracing.zipkin`),
 
 	[]MeshConfigField{
 		{Path: "meshMTLS.minProtocolVersion", Verdict: AlreadySo, Note: "Isthmus's sidecars use only TLS 1.3 with each other"},
 		{Path: "verifyCertificateAtClient", Verdict: NoMeaning, Note: "Istio no longer reads it either"},
-		{Path: proxyConfigField + "holdApplicationUntilProxyStarts", Verdict: AlreadySo, Note: "applications always start after their sidecar is ready"},
-		{Path: proxyConfigField + "controlPlaneAuthPolicy", Verdict: AlreadySo, Note: "proxies always use TLS with the control plane"},
+		{Path: ofProxy + "holdApplicationUntilProxyStarts", Verdict: AlreadySo, Note: "applications always start after their sidecar is ready"},
+		{Path: ofProxy + "controlPlaneAuthPolicy", Verdict: AlreadySo, Note: "proxies always use TLS with the control plane"},
 		{Path: "enableAutoMtls", Verdict: NoMeaning, Except: []string{"true"},
 			Note: "sidecars use mTLS with each other unless a PeerAuthentication or DestinationRule turns it off"},
 		{Path: "enablePrometheusMerge", Verdict: NoMeaning, Except: []string{"true"},
@@ -68,14 +70,14 @@ var rows = slices.Concat(
 	skipped("", "ingressClass ingressService ingressSelector ingressControllerMode",
 		"Isthmus serves no Kubernetes Ingress; replace each with a Gateway and routes"),
 	skipped("meshMTLS.", "cipherSuites", "TLS 1.3 has a fixed set of cipher suites"),
-	skipped(proxyConfigField, `configPath binaryPath serviceCluster discoveryAddress discoveryRefreshDelay proxyAdminPort statusPort availabilityZone
+	skipped(ofProxy, `configPath binaryPath serviceCluster discoveryAddress discoveryRefreshDelay proxyAdminPort statusPort availabilityZone
 		statNameLength sds meshId image readinessProbe drainDuration statsCompression fileFlushInterval fileFlushMinSizeKb`, ownAgent),
-	skipped(proxyConfigField, "proxyMetadata", "it sets the environment of Istio's agent; Isthmus's sidecars always answer DNS queries for mesh hosts"),
-	skipped(proxyConfigField, "concurrency", "set the Helm value proxy.concurrency"),
-	skipped(proxyConfigField, "terminationDrainDuration", "set the Helm value injection.terminationDrainDuration"),
-	skipped(proxyConfigField, "extraStatTags proxyStatsMatcher", "all proxies report the same metrics and labels"),
-	skipped(proxyConfigField, "tracingServiceName", fixedTags),
-	skipped(proxyConfigField, "zipkinAddress", collector),
+	skipped(ofProxy, "proxyMetadata", "it sets the environment of Istio's agent; Isthmus's sidecars always answer DNS queries for mesh hosts"),
+	skipped(ofProxy, "concurrency", "set the Helm value proxy.concurrency"),
+	skipped(ofProxy, "terminationDrainDuration", "set the Helm value injection.terminationDrainDuration"),
+	skipped(ofProxy, "extraStatTags proxyStatsMatcher", "all proxies report the same metrics and labels"),
+	skipped(ofProxy, "tracingServiceName", fixedTags),
+	skipped(ofProxy, "zipkinAddress", collector),
 	skipped(headers, "metadataExchangeHeaders", "proxies exchange no metadata headers"),
 	skipped(tracing, "zipkin.address lightstep datadog stackdriver openCensusAgent tlsSettings", collector),
 	skipped(tracing, "maxPathTagLength enableIstioTags", fixedTags),
@@ -87,7 +89,8 @@ var rows = slices.Concat(
 	skipped(provider+"opentelemetry.", "service port http grpc", collector),
 	skipped(provider+"opentelemetry.", "maxTagLength resourceDetectors serviceAttributeEnrichment", fixedTags),
 
-	[]MeshConfigField{{Path: "serviceEntryVisibility", Verdict: Unsupported, Protects: true, Note: "set defaultServiceExportTo and hostOwners"}},
+	[]MeshConfigField{{Path: "serviceEntryVisibility", Verdict: Unsupported, Protects: true,
+		Note: "set defaultServiceExportTo and hostOwners"}},
 	unsupported("", "connectTimeout defaultTrafficPolicy", "set trafficPolicy in a DestinationRule"),
 	unsupported("", "h2UpgradePolicy", "set h2UpgradePolicy in a DestinationRule", "DO_NOT_UPGRADE"),
 	unsupported("", "defaultHttpRetryPolicy", "set retries in a VirtualService"),
@@ -106,10 +109,10 @@ var rows = slices.Concat(
 	unsupported(provider, "sds", "store the certificates in Secrets"),
 	unsupported(provider, "opentelemetry.dynatraceSampler", "set defaultConfig.tracing.sampling"),
 	unsupported(tracing, "customTags.header", "add the header to the access log, which includes the trace ID"),
-	unsupported(proxyConfigField, "statsdUdpAddress envoyMetricsService envoyMetricsServiceAddress", "scrape the proxies with Prometheus"),
-	unsupported(proxyConfigField, "customConfigFile proxyBootstrapTemplatePath runtimeValues privateKeyProvider",
+	unsupported(ofProxy, "statsdUdpAddress envoyMetricsService envoyMetricsServiceAddress", "scrape the proxies with Prometheus"),
+	unsupported(ofProxy, "customConfigFile proxyBootstrapTemplatePath runtimeValues privateKeyProvider",
 		"remove it; Envoy's bootstrap is not configurable"),
-	unsupported(proxyConfigField, "interceptionMode", "to keep clients' addresses, annotate the pod with isthmus.dev/preserve-source", "REDIRECT"),
+	unsupported(ofProxy, "interceptionMode", "to keep clients' addresses, annotate the pod with isthmus.dev/preserve-source", "REDIRECT"),
 	unsupported(headers, "server requestId attemptCount envoyDebugHeaders xForwardedHost xForwardedPort", useHeaders),
 	unsupported(headers, "forwardedClientCert setCurrentClientCertDetails",
 		"remove it; x-forwarded-client-cert carries only the identity that the sidecar verified"),

@@ -53,8 +53,10 @@ func TestPrivilegedCallers(t *testing.T) {
 		{"the kernel outranks a claim", "unix", false, &adminrpc.Identity{User: "alice"}, owner},
 		{"an earlier client", "tcp", false, nil, audit.User{Name: "unknown"}},
 		{"a name is only a claim", "tcp", false, &adminrpc.Identity{User: "älice"}, audit.User{Name: "kubernetes:älice"}},
-		{"an invalid token is not recorded", "tcp", false, &adminrpc.Identity{User: "alice", Token: "forged"}, audit.User{Name: "kubernetes:alice"}},
-		{"required: a valid token", "tcp", true, &adminrpc.Identity{User: "alice", Token: "valid"}, audit.User{Name: "kubernetes:alice", Credential: "JTI=1"}},
+		{"an invalid token is not recorded", "tcp", false, &adminrpc.Identity{User: "alice", Token: "forged"},
+			audit.User{Name: "kubernetes:alice"}},
+		{"required: a valid token", "tcp", true, &adminrpc.Identity{User: "alice", Token: "valid"},
+			audit.User{Name: "kubernetes:alice", Credential: "JTI=1"}},
 		{"required: an invalid token", "tcp", true, &adminrpc.Identity{User: "alice", Token: "forged"}, audit.User{}},
 		{"required: no token", "tcp", true, &adminrpc.Identity{User: "alice"}, audit.User{}},
 		{"required: an earlier client", "tcp", true, nil, audit.User{}},
@@ -67,7 +69,7 @@ func TestPrivilegedCallers(t *testing.T) {
 			}
 			f, served := evictions{by: make(chan audit.User, 1)}, make(chan error)
 			go func() {
-				served <- New(Config{Federation: f, Access: platform.Access{review, tt.required}}).Serve(t.Context(), l)
+				served <- New(Config{Federation: f, Access: platform.Access{Review: review, Required: tt.required}}).Serve(t.Context(), l)
 			}()
 			t.Cleanup(func() { <-served })
 			options := append(rpcerror.ClientOptions(), grpc.WithTransportCredentials(insecure.NewCredentials()),

@@ -177,7 +177,8 @@ func (w winners) attach(s *Snapshot, p *rule.BackendTLS, t rule.Parent) rule.Pro
 	case t.Section != "" && !slices.ContainsFunc(ports, func(port mesh.Port) bool { return port.Name == t.Section }):
 		return rule.Problem{Origin: t.Origin, Reason: TLSTargetNotFound, Message: fmt.Sprintf("Service %s has no port named %q", name, t.Section)}
 	case winner != nil && winner.Object != p.Object:
-		return rule.Problem{Origin: t.Origin, Reason: TLSConflicted, Message: fmt.Sprintf("%s has this target and takes precedence", winner.Object)}
+		return rule.Problem{Origin: t.Origin, Reason: TLSConflicted,
+			Message: fmt.Sprintf("%s has this target and takes precedence", winner.Object)}
 	}
 	return rule.Problem{}
 }

@@ -57,7 +57,8 @@ func (d *discovery) read(ctx context.Context, path string, into any) error {
 func (d *discovery) currentTag(ctx context.Context) string {
 	const aggregated = "application/json;g=apidiscovery.k8s.io;as=APIGroupDiscoveryList;v="
 	header := http.Header{"Accept": {aggregated + "v2," + aggregated + "v2beta1"}, "If-None-Match": {d.tag}}
-	response, err := d.server.Core().Client.Do((&http.Request{URL: d.server.Core().Get().AbsPath("/apis").URL(), Header: header}).WithContext(ctx))
+	request := &http.Request{URL: d.server.Core().Get().AbsPath("/apis").URL(), Header: header}
+	response, err := d.server.Core().Client.Do(request.WithContext(ctx))
 	if err != nil {
 		return ""
 	}

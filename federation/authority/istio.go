@@ -88,13 +88,15 @@ func (r IstioRoots) objection(members []mesh.ClusterName, replaced []crosscert.C
 	const listed = 5
 	switch present := replaced[0].Top(); {
 	case len(harmed) > 0:
-		return hint.Wrap(fmt.Errorf("the root CA's certificate from %q is needed by Istio's proxies in %s", present, hint.Several(harmed, listed)),
+		return hint.Wrap(fmt.Errorf("the root CA's certificate from %q is needed by Istio's proxies in %s", present,
+			hint.Several(harmed, listed)),
 			"finish the move from Istio there, and remove trustIstio from MeshSettings; --force overrides this")
 	case isIstios && !wasIstios:
 		return hint.Wrap(fmt.Errorf("the certificate from Istio's CA would replace the one from %q", present),
 			"add the root CA to caCertificates in Istio's meshConfig instead; pass --force if no client needs the present certificate")
 	case len(silent) > 0 && (moving || istiosName.MatchString(present)): // without Istio, an absent member delays nothing
-		return hint.Wrap(fmt.Errorf("no response from %s, where Istio's proxies may need the root CA's certificate", hint.Several(silent, listed)),
+		return hint.Wrap(fmt.Errorf("no response from %s, where Istio's proxies may need the root CA's certificate",
+			hint.Several(silent, listed)),
 			"try again, or pass --force if no move from Istio is under way there")
 	}
 	return nil

@@ -39,7 +39,8 @@ func newExporter(tb testing.TB) *exporter {
 		Name: "west", Incarnation: 1, Namespaces: []string{"*"},
 		Gateways: []mesh.Gateway{{Address: netip.MustParseAddrPort("192.0.2.2:15443")}},
 	}
-	x := &exporter{tb: tb, ca: ca, from: catalog.Exporter{Federation: federationtest.Federation, Member: member, Verifier: ca.Verifier("west")}}
+	from := catalog.Exporter{Federation: federationtest.Federation, Member: member, Verifier: ca.Verifier("west")}
+	x := &exporter{tb: tb, ca: ca, from: from}
 	x.renew()
 	return x
 }
@@ -62,7 +63,8 @@ func (x *exporter) publish(exports map[string]export) *catalog.Edition {
 		backends[name] = &mesh.Backends{Service: name, Slots: []mesh.SlotPods{{Slot: mesh.Slot{Healthy: e.healthy, Total: 9}}}}
 	}
 	view := catalog.View{
-		Trust: &mesh.Trust{Self: "west", Members: []mesh.Member{*x.from.Member}}, Services: immutable.From(services), Backends: immutable.From(backends),
+		Trust:    &mesh.Trust{Self: "west", Members: []mesh.Member{*x.from.Member}},
+		Services: immutable.From(services), Backends: immutable.From(backends),
 	}
 	x.sequence++
 	version := mesh.CatalogueVersion{Incarnation: 1, Revision: 1, Sequence: x.sequence}

@@ -41,7 +41,8 @@ func TestHeartbeatsFollowTheSubscribersInterest(t *testing.T) {
 				defer func() { _ = client.Close() }()
 				stream, err := peerrpc.NewSyncClient(client).Subscribe(t.Context())
 				if err == nil {
-					err = stream.Send(&cataloguepb.SubscribeRequest{Kind: &cataloguepb.SubscribeRequest_Hello{Hello: &cataloguepb.Hello{Interest: test.interest}}})
+					hello := &cataloguepb.Hello{Interest: test.interest}
+					err = stream.Send(&cataloguepb.SubscribeRequest{Kind: &cataloguepb.SubscribeRequest_Hello{Hello: hello}})
 				}
 				if err != nil {
 					t.Fatal(err)

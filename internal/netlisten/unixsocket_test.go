@@ -29,7 +29,7 @@ func TestListenReplacesOnlyStaleSockets(t *testing.T) {
 			if err != nil {
 				return
 			}
-			conn.Close()
+			_ = conn.Close()
 		}
 	}()
 	if _, err := Private(path); hint.CodeOf(err) != "socket_in_use" {
@@ -47,7 +47,7 @@ func TestListenReplacesOnlyStaleSockets(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	conn.Close()
+	_ = conn.Close()
 	file := "file"
 	if err := os.WriteFile(file, nil, 0o600); err != nil {
 		t.Fatal(err)

@@ -15,8 +15,8 @@ import (
 // trailing matches a line that is no comment, and captures a comment at its end.
 var trailing = regexp.MustCompile(`^\s*[^\s#;].*?[\s"']([#;].*?)\s*$`)
 
-// CheckUnitSettings fails if the unit's options include a comment. systemd knows only comments that fill a line: it appends any other to the
-// value, even to its last word.
+// CheckUnitSettings fails if the unit's options include a comment. systemd knows only comments that fill a line: it appends
+// any other to the value, even to its last word.
 func CheckUnitSettings() error { return check("/etc/isthmus", os.Getenv("ISTHMUS_OPTIONS")) }
 
 func check(dir, options string) error {

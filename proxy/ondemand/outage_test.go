@@ -19,7 +19,8 @@ func inOutage(t *testing.T) *fixture {
 		t.Fatal(err)
 	}
 	host := hostload.ReserveHost{Keys: []string{hostAt(0)}, Resources: []hostload.ReserveResource{{Name: answer.Name, Body: answer.Body}}}
-	f.put(xds.OnDemandType, hostload.ReserveKey+"/0", &workloadpb.OnDemand{Reserve: [][]byte{hostload.PackReserve([]hostload.ReserveHost{host})}})
+	f.put(xds.OnDemandType, hostload.ReserveKey+"/0",
+		&workloadpb.OnDemand{Reserve: [][]byte{hostload.PackReserve([]hostload.ReserveHost{host})}})
 	f.Observe(f.state, Link{})
 	due := f.Watch(t.Context())
 	go func() {

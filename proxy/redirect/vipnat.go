@@ -118,7 +118,8 @@ func (c VIPNAT) learn(set *nftables.Set) [][]expr.Any {
 	if c.Mark != 0 {
 		owner = metaIs(expr.MetaKeyMARK, c.Mark)
 	}
-	sidecar := slices.Concat(protocolIs(unix.IPPROTO_UDP), owner, equal(c.family().Destination(vipnatKey), localhost(c.Virtual.Addr()).AsSlice()),
+	sidecar := slices.Concat(protocolIs(unix.IPPROTO_UDP), owner,
+		equal(c.family().Destination(vipnatKey), localhost(c.Virtual.Addr()).AsSlice()),
 		equal(transport(vipnatKey, portOffset, 2), binaryutil.BigEndian.PutUint16(c.Port)))
 	size := c.family().Size
 	change := func(operation uint32) []expr.Any {

@@ -60,7 +60,8 @@ func install(t *testing.T, family nftables.TableFamily) {
 	lo, conn := must(netlink.LinkByName("lo")), must(nftables.New())
 	conn.FlushRuleset()
 	table := conn.AddTable(&nftables.Table{Family: family, Name: "test"})
-	err := errors.Join(netlink.LinkSetUp(lo), netlink.AddrReplace(lo, must(netlink.ParseAddr("::6/128"))), conn.Flush(), HoldWebSocketFIN(table))
+	err := errors.Join(netlink.LinkSetUp(lo), netlink.AddrReplace(lo, must(netlink.ParseAddr("::6/128"))), conn.Flush(),
+		HoldWebSocketFIN(table))
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -13,7 +13,8 @@ func TestFirstPackHidesHostInLaterOnes(t *testing.T) {
 	host := func(resource string, keys ...string) ReserveHost {
 		return ReserveHost{Keys: keys, Resources: []ReserveResource{{resource, &anypb.Any{Value: []byte("\n")}}}}
 	}
-	packs := [][]byte{PackReserve([]ReserveHost{host("own", "a")}), PackReserve([]ReserveHost{host("common", "a", "10.0.0.1"), host("other", "b", "10.0.0.2")})}
+	packs := [][]byte{PackReserve([]ReserveHost{host("own", "a")}),
+		PackReserve([]ReserveHost{host("common", "a", "10.0.0.1"), host("other", "b", "10.0.0.2")})}
 	for key, want := range map[string]string{"a": "own", "10.0.0.1": "", "b": "other", "10.0.0.2": "other", "c": ""} {
 		hosts, err := FindInReserve(packs, map[string]bool{key: true})
 		got := ""

@@ -33,7 +33,8 @@ func checkPins(s *world.Snapshot, pins *installation.ProxyPins, own string, prox
 	versions := health.Check{ID: "proxy-versions", Status: health.OK, Message: "every proxy that is not pinned runs version " + own}
 	if len(unpinned) > 0 {
 		versions.Status = health.Warn
-		versions.Message = fmt.Sprintf("the control plane is version %s, but these proxies run another version: %s", own, hint.Several(unpinned, 3))
+		versions.Message = fmt.Sprintf("the control plane is version %s, but these proxies run another version: %s", own,
+			hint.Several(unpinned, 3))
 		versions.Hint = "restart the workloads; proxy.tags does not apply to machines"
 	}
 	return []health.Check{versions}

@@ -41,8 +41,9 @@ func (s *Service) Checks() []health.Check {
 	if len(silent) > 0 {
 		out = append(out, health.Check{
 			ID: "gateway-announced", Status: health.Warn,
-			Message: fmt.Sprintf("announced gateway addresses of %s do not respond and are not in use: %s", hint.Several(silent, 3), oneLine(failure)),
-			Hint:    "check that cluster's load balancer and firewall, or correct its address there with: isthmus cluster set-gateway HOST:PORT",
+			Message: fmt.Sprintf("announced gateway addresses of %s do not respond and are not in use: %s", hint.Several(silent, 3),
+				oneLine(failure)),
+			Hint: "check that cluster's load balancer and firewall, or correct its address there with: isthmus cluster set-gateway HOST:PORT",
 		})
 	}
 	if len(overrides) > 0 {

@@ -16,8 +16,8 @@ const (
 )
 
 // giveUp returns the connections to reset ahead of Envoy's PING timeout, which must allow for a PING that waits behind an upload.
-// Such a connection is known to carry PINGs. It has made no progress for tuning.RemotePingTimeout, or for tuning.PingTimeout while its peer has
-// answered no probe. Envoy decides about all others. Call it after scan.
+// Such a connection is known to carry PINGs. It has made no progress for tuning.RemotePingTimeout, or for
+// tuning.PingTimeout while its peer has answered no probe. Envoy decides about all others. Call it after scan.
 func (m *machine) giveUp(now time.Time, sockets []socket) (dead []reset.Target) {
 	failsProbes := func(t target) bool {
 		known := m.watched[t.peer]
