@@ -50,7 +50,8 @@ func SyncDir(path string) error {
 }
 
 // temporary matches the library's temporary files, which end in a random 63-bit number, and those of writers that do not use it.
-var temporary = regexp.MustCompile(`^\.(.+\d{10}|writing(-\d+)?)$`)
+// A user's backup that ends in a timestamp has at most 14 digits.
+var temporary = regexp.MustCompile(`^\.(.+\d{15}|writing(-\d+)?)$`)
 
 // Clean removes the temporary files that killed writers left in dir. A concurrent write to dir may fail.
 func Clean(dir string) error {

@@ -36,7 +36,9 @@ func TestCleanRemovesOnlyTemporaryFiles(t *testing.T) {
 		t.Fatal(err)
 	}
 	want := map[string]bool{filepath.Base(abandoned.Name()): false}
-	for name, stays := range map[string]bool{".writing": false, ".writing-12": false, ".web.yaml.1": true, "key1234567890": true} {
+	for name, stays := range map[string]bool{
+		".writing": false, ".writing-12": false, ".web.yaml.1": true, ".web.yaml.20270109120000": true, "key1234567890123456": true,
+	} {
 		err = errors.Join(err, os.WriteFile(filepath.Join(dir, name), nil, 0o600))
 		want[name] = stays
 	}
