@@ -82,7 +82,8 @@ func (r *process) newAdminPort(settings platform.Settings, listening func()) (*a
 
 // serveAsLeader opens the port for proxies, and serves the other replicas if there can be any.
 func (r *process) serveAsLeader(ctx context.Context, proxies *proxyserver.Leader, settings platform.Settings, listening func()) error {
-	if r.server.Port.Open(ctx); ctx.Err() != nil {
+	r.server.Port.Open(ctx)
+	if ctx.Err() != nil {
 		return nil
 	}
 	listening()

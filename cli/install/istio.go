@@ -31,7 +31,8 @@ type istioComparison struct {
 // compareIstio reads the cluster. found is the membership that the command is about to create, if any.
 func compareIstio(ctx context.Context, g *command.Globals, platform command.Platform, found founding) istioComparison {
 	var c istioComparison
-	if c.platform, _ = platform.(command.IstioReader); c.platform != nil {
+	c.platform, _ = platform.(command.IstioReader)
+	if c.platform != nil {
 		c.Configuration = c.platform.IstioConfiguration(ctx, g.IstioNamespaces)
 	}
 	if c.TrustDomain == "" && found.federation != "" {

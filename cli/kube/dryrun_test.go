@@ -204,7 +204,8 @@ func TestDryRunsBeforeInstall(t *testing.T) {
 			objects = append(objects, c.extra)
 		}
 		checks, err := client.TryInstall(t.Context(), []byte(apiservertest.Documents(objects...)))
-		if wantTexts(t, c.reason, lines(checks...), c.want); err != nil || s.History() != "" {
+		wantTexts(t, c.reason, lines(checks...), c.want)
+		if err != nil || s.History() != "" {
 			t.Errorf("%s: got %v, or a change", c.reason, err)
 		}
 	}

@@ -35,7 +35,8 @@ func TestOnlyWarningsAboutLostMembersAreConsequences(t *testing.T) {
 			}, traffic.Counts{Requests: 10})
 		}
 		all := []health.Check{{ID: tt.id, Status: health.Warn, Members: tt.members}}
-		if markConsequences(all, snapshot, now, store.Window(now, checks.CallsWindow)); all[0].CausedBy != tt.want {
+		markConsequences(all, snapshot, now, store.Window(now, checks.CallsWindow))
+		if all[0].CausedBy != tt.want {
 			t.Errorf("%+v: caused by %q", tt, all[0].CausedBy)
 		}
 	}

@@ -59,7 +59,8 @@ func TestDismissRetriesUntilTheLeaderIsGone(t *testing.T) {
 	serving, stop := context.WithCancel(ctx)
 	defer stop()
 	running.Go(func() { _ = server.Serve(serving, l, leader, slog.New(slog.DiscardHandler)) })
-	if NewAnnouncement("earlier", leader.Address).Dismiss(ctx); ctx.Err() != nil {
+	NewAnnouncement("earlier", leader.Address).Dismiss(ctx)
+	if ctx.Err() != nil {
 		t.Fatal("Dismiss keeps connecting to a later leader at the same address")
 	}
 	notice, err := notices.Accept()

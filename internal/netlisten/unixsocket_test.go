@@ -33,7 +33,7 @@ func TestListenReplacesOnlyStaleSockets(t *testing.T) {
 		}
 	}()
 	if _, err := Private(path); hint.CodeOf(err) != "socket_in_use" {
-		t.Errorf("a socket somebody serves: %v", err)
+		t.Errorf("a socket in use: %v", err)
 	}
 	if err := first.Close(); err != nil {
 		t.Fatal(err)

@@ -85,7 +85,7 @@ func TestRulesBite(t *testing.T) {
 
 		{"isthmus-proxy is small", "through another module", arch.Graph{
 			m + "cmd/isthmus-proxy": {"example.com/x"}, "example.com/x": {"k8s.io/client-go/rest"}}, false},
-		{"isthmus-proxy is small", "an agent gets its certificates from the control plane, whoever signs them", arch.Graph{
+		{"isthmus-proxy is small", "an agent gets its certificates from the control plane, whichever CA signs them", arch.Graph{
 			m + "cmd/isthmus-proxy": {m + "trust/spire"}, m + "trust/spire": {"github.com/spiffe/spire-api-sdk/proto/spire/api/types"}}, false},
 		{"isthmus-proxy is small", "the etcd client is not the server", arch.Graph{m + "cmd/isthmus-proxy": {"go.etcd.io/etcd/api/v3"}}, true},
 

@@ -175,7 +175,7 @@ var Rules = []Rule{
 	},
 	{
 		Name:      "Kubernetes types stop at the edge",
-		Reason:    "inside, a route is a mesh.Route whoever wrote it; one more API then touches one package",
+		Reason:    "inside, a route is a mesh.Route whichever API defined it; one more API then touches one package",
 		Subjects:  []string{"..."},
 		Except:    []string{"config/...", "controlplane/inject/...", "controlplane/platform/kubernetes/...", "discovery/kube/...", "cli/inject", "cli/kube", "cli/kubelist"},
 		Reach:     Direct,
