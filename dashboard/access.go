@@ -1,7 +1,7 @@
 package dashboard
 
 import (
-	"isthmus.dev/isthmus/dashboard/scope"
+	"isthmus.dev/isthmus/api/rpc/scope"
 )
 
 // access decides whether a restricted viewer may read a page, and returns the scope with which the page is read.

@@ -15,7 +15,7 @@ import (
 	"google.golang.org/grpc"
 
 	"isthmus.dev/isthmus/api/adminpb"
-	"isthmus.dev/isthmus/dashboard/scope"
+	"isthmus.dev/isthmus/api/rpc/scope"
 )
 
 // responding is a control plane whose unary responses are empty, unless a function fills them.

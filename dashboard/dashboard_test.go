@@ -21,8 +21,8 @@ import (
 	"isthmus.dev/isthmus/api/adminpb"
 	"isthmus.dev/isthmus/api/rpc/adminrpc"
 	"isthmus.dev/isthmus/api/rpc/rpcerror"
+	"isthmus.dev/isthmus/api/rpc/scope"
 	"isthmus.dev/isthmus/api/tappb"
-	"isthmus.dev/isthmus/dashboard/scope"
 )
 
 const bearer = "a token for programs"

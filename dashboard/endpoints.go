@@ -12,7 +12,7 @@ import (
 
 	"google.golang.org/grpc/status"
 
-	"isthmus.dev/isthmus/dashboard/scope"
+	"isthmus.dev/isthmus/api/rpc/scope"
 	"isthmus.dev/isthmus/internal/hint"
 )
 

@@ -12,7 +12,7 @@ import (
 
 	"google.golang.org/grpc"
 
-	"isthmus.dev/isthmus/dashboard/scope"
+	"isthmus.dev/isthmus/api/rpc/scope"
 )
 
 // working is a connection to a control plane that works for some time on each answer, and has nothing to tell.

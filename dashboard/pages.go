@@ -19,7 +19,7 @@ import (
 
 	"isthmus.dev/isthmus/api/adminpb"
 	"isthmus.dev/isthmus/api/rpc/adminrpc"
-	"isthmus.dev/isthmus/dashboard/scope"
+	"isthmus.dev/isthmus/api/rpc/scope"
 	"isthmus.dev/isthmus/dashboard/view"
 	"isthmus.dev/isthmus/mesh"
 )

@@ -5,7 +5,7 @@ package dashboard
 import (
 	"testing"
 
-	"isthmus.dev/isthmus/dashboard/scope"
+	"isthmus.dev/isthmus/api/rpc/scope"
 )
 
 func TestFederationChartKeepsTheViewersScope(t *testing.T) {

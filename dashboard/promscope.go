@@ -5,7 +5,7 @@ import (
 	"net/url"
 	"strings"
 
-	"isthmus.dev/isthmus/dashboard/scope"
+	"isthmus.dev/isthmus/api/rpc/scope"
 	"isthmus.dev/isthmus/internal/exit"
 )
 

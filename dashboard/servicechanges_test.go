@@ -12,8 +12,8 @@ import (
 	"google.golang.org/protobuf/encoding/protojson"
 
 	"isthmus.dev/isthmus/api/rpc/adminrpc"
+	"isthmus.dev/isthmus/api/rpc/scope"
 	"isthmus.dev/isthmus/controlplane"
-	"isthmus.dev/isthmus/dashboard/scope"
 	"isthmus.dev/isthmus/test/kit/meshtest"
 )
 

@@ -20,7 +20,7 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
-	"isthmus.dev/isthmus/dashboard/scope"
+	"isthmus.dev/isthmus/api/rpc/scope"
 )
 
 // reader reads server-sent events as a browser does.

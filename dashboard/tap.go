@@ -12,8 +12,8 @@ import (
 
 	"isthmus.dev/isthmus/api/adminpb"
 	"isthmus.dev/isthmus/api/rpc/adminrpc"
+	"isthmus.dev/isthmus/api/rpc/scope"
 	"isthmus.dev/isthmus/api/tappb"
-	"isthmus.dev/isthmus/dashboard/scope"
 	"isthmus.dev/isthmus/dashboard/view"
 	"isthmus.dev/isthmus/internal/hint"
 )

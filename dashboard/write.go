@@ -6,8 +6,8 @@ import (
 
 	"isthmus.dev/isthmus/api/adminpb"
 	"isthmus.dev/isthmus/api/rpc/adminrpc"
+	"isthmus.dev/isthmus/api/rpc/scope"
 	"isthmus.dev/isthmus/config/draft"
-	"isthmus.dev/isthmus/dashboard/scope"
 	"isthmus.dev/isthmus/dashboard/view"
 	"isthmus.dev/isthmus/internal/exit"
 )

@@ -8,7 +8,7 @@ import (
 	"slices"
 	"strings"
 
-	"isthmus.dev/isthmus/dashboard/scope"
+	"isthmus.dev/isthmus/api/rpc/scope"
 	"isthmus.dev/isthmus/mesh"
 )
 

@@ -13,7 +13,7 @@ import (
 	"golang.org/x/sync/semaphore"
 	"golang.org/x/time/rate"
 
-	"isthmus.dev/isthmus/dashboard/scope"
+	"isthmus.dev/isthmus/api/rpc/scope"
 	"isthmus.dev/isthmus/internal/hint"
 )
 

@@ -1,4 +1,4 @@
-// Package scope limits what a viewer of the dashboard sees to a set of namespaces.
+// Package scope limits what a viewer of the admin API sees to a set of namespaces.
 //
 // [Conn] wraps the connection to the admin API, so a page needs no filter of its own. It denies by default: an RPC, a
 // message or a text field that rules.go does not list never reaches a restricted viewer.
