@@ -86,7 +86,7 @@ def navigation(pages):
 
 
 def main():
-    patterns = ("*.md", "hack/*/README.md", "test/README.md", "test/bench/README.md", "docs/**/*")
+    patterns = ("*.md", "examples/README.md", "hack/*/README.md", "test/README.md", "test/bench/README.md", "docs/**/*")
     files = {str(path.relative_to(ROOT)) for pattern in patterns for path in ROOT.glob(pattern) if path.is_file()}
     pages = {name for name in files if name.endswith(".md")}
     config = (HERE / "mkdocs.yml").read_text() + f"nav: {json.dumps(navigation(pages))}\n"

@@ -28,13 +28,12 @@ build() {
 install() {
 	echo "==> Installing Isthmus in $1"
 	isthmus install --timeout 10m -f hack/kind/values.yaml --set "image.registry=$registry,image.tag=$tag" --context "$@"
-	kubectl --context "$1" apply -f hack/kind/namespace.yaml >/dev/null
+	kubectl --context "$1" apply -f examples/app/namespace.yaml >/dev/null
 }
 
-# apply FILE CLUSTER [SERVICE PROTOCOL PORT]
+# apply CLUSTER FILE
 apply() {
-	sed "s|REGISTRY|$registry|; s|TAG|$tag|; s|CLUSTER|$2|; s|SERVICE|${3-}|g; s|PROTOCOL|${4-}|g; s|PORT|${5-}|g" "hack/kind/$1" |
-		kubectl --context "$2" -n shop apply -f - >/dev/null
+	sed "s|registry.example.com/isthmus/\(.*\):1\$|$registry/\1:$tag|" "examples/shop/$2" | kubectl --context "$1" apply -f - >/dev/null
 }
 
 # await WHAT COMMAND... repeats the command for about three minutes.
@@ -75,16 +74,11 @@ deploy() {
 	fi
 
 	echo '==> Deploying the shop'
-	apply service.yaml west ratings http 8080
-	apply service.yaml west inventory grpc 9090
-	apply service.yaml west ledger tcp 7000
-	apply service.yaml west reviews http 8080
-	apply service.yaml east reviews http 8080
-	apply service.yaml east storefront http 8080
 	for cluster in west east; do
+		apply $cluster $cluster.yaml
 		kubectl --context $cluster -n shop rollout status deployment --timeout 10m
 	done
-	apply caller.yaml east
+	apply east caller.yaml
 	kubectl --context east -n shop rollout status deployment/caller --timeout 10m
 
 	printf '==> Calling ratings in west, from east\n%s\n' "$(call ratings)"

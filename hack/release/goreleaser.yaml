@@ -53,6 +53,7 @@ archives:
         src: LICENSE
         info: {owner: root, group: root, mode: 0644, mtime: "{{ .Env.COMMIT_DATE }}"}
       - &notice {<<: *license, src: NOTICE}
+      - &examples {<<: *license, src: examples}
       - src: ".cache/cross/{{ .Arch }}/envoy"
         dst: libexec/isthmus/envoy
         info: {<<: *program, mtime: "{{ .Env.COMMIT_DATE }}"}
@@ -61,7 +62,7 @@ archives:
     name_template: *name
     builds_info: *program
     format_overrides: [{goos: windows, formats: [zip]}]
-    files: [*license, *notice]
+    files: [*license, *notice, *examples]
 
 sboms:
   - artifacts: archive

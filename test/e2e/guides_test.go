@@ -11,7 +11,7 @@ import (
 	"isthmus.dev/isthmus/test/kit/manual"
 )
 
-// TestGuides runs every page of the manual that runs on the demo, in an empty directory and with isthmus on PATH.
+// TestGuides runs every page of the manual that runs on the demo, in a directory with only the examples, and with isthmus on PATH.
 // A translation, NAME.LANGUAGE.md, must have the same commands as NAME.md and is not run again.
 func TestGuides(t *testing.T) {
 	root := filepath.Dir(filepath.Dir(bin("isthmus")))

@@ -72,6 +72,9 @@ func runPage(t *testing.T, page manual.Page, root string, env ...string) {
 	dir := filepath.Join(t.TempDir(), "demo")
 	cmd := page.Command(t.Context())
 	cmd.Dir = t.TempDir()
+	if err := os.CopyFS(filepath.Join(cmd.Dir, "examples"), os.DirFS(filepath.Join(root, "examples"))); err != nil {
+		t.Fatal(err)
+	}
 	cmd.Env = append(os.Environ(), "ISTHMUS_DEMO_DIR="+dir, "ISTHMUS_SOURCE="+root,
 		"PATH="+filepath.Join(root, "bin")+string(filepath.ListSeparator)+os.Getenv("PATH"))
 	cmd.Env = append(cmd.Env, env...)

@@ -155,6 +155,7 @@ func TestRelease(t *testing.T) {
 		prefix := t.TempDir()
 		run(t, prefix, "tar", "-xzf", filepath.Join(dist, archive(native)))
 		checkDemo(t, prefix, version)
+		run(t, prefix, "diff", "-r", "examples", run(t, ".", "git", "rev-parse", "--show-toplevel")+"/examples")
 	})
 
 	t.Run("packages hold the archive's binaries, the units and the configuration", func(t *testing.T) {

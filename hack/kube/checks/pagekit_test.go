@@ -34,8 +34,8 @@ done
 // helmPage is the alternative to install.md. TestRestrictive runs it.
 const helmPage = "install-helm.md"
 
-// pageCommand returns the command that runs a page in a new directory, and all Kubernetes pages. continuation is the
-// script of the command run_pages.
+// pageCommand returns the command that runs a page in a new directory with the examples, and all Kubernetes pages.
+// continuation is the script of the command run_pages.
 func pageCommand(t *testing.T, page, continuation string) (*exec.Cmd, []string) {
 	t.Helper()
 	root := t.TempDir()
@@ -50,6 +50,9 @@ func pageCommand(t *testing.T, page, continuation string) (*exec.Cmd, []string) 
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { log.Close() })
+	if err := os.CopyFS(filepath.Join(root, "examples"), os.DirFS(inRepository(t, "examples"))); err != nil {
+		t.Fatal(err)
+	}
 	bin := writePageCommands(t, filepath.Join(root, "bin"), continuation)
 	if *preloaded { // TestRegistry runs the real one
 		writeProgram(t, bin, "make", "#!/bin/sh\n")

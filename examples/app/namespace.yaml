@@ -1,3 +1,4 @@
+# The namespace of the sample applications. Its pods get a sidecar.
 apiVersion: v1
 kind: Namespace
 metadata:

@@ -1,11 +1,11 @@
-# Visits the storefront, so that the dashboard shows traffic. trial.sh replaces the words in capitals.
+# Visits the storefront, so that the dashboard shows traffic. Apply it in east.
 apiVersion: v1
 kind: ServiceAccount
-metadata: {name: caller}
+metadata: {name: caller, namespace: shop}
 ---
 apiVersion: apps/v1
 kind: Deployment
-metadata: {name: caller}
+metadata: {name: caller, namespace: shop}
 spec:
   selector:
     matchLabels: {app: caller}
@@ -18,6 +18,5 @@ spec:
       terminationGracePeriodSeconds: 1
       containers:
       - name: caller
-        image: REGISTRY/echo:TAG
-        imagePullPolicy: Never
+        image: registry.example.com/isthmus/echo:1
         args: [load, --rps=2, --for=168h, "http://storefront:8080/"]

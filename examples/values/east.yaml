@@ -1,0 +1,5 @@
+# Helm values of the first cluster, which creates the federation and admits the others.
+federation:
+  name: mesh.example.com
+  cluster: east
+  region: eu
