@@ -5271,9 +5271,10 @@ type AuthorizeResponse struct {
 	File          string                 `protobuf:"bytes,4,opt,name=file,proto3" json:"file,omitempty"`
 	Line          int32                  `protobuf:"varint,5,opt,name=line,proto3" json:"line,omitempty"`
 	Reason        string                 `protobuf:"bytes,6,opt,name=reason,proto3" json:"reason,omitempty"`
-	Caller        string                 `protobuf:"bytes,7,opt,name=caller,proto3" json:"caller,omitempty"`     // SPIFFE ID; empty: none
-	Workload      string                 `protobuf:"bytes,8,opt,name=workload,proto3" json:"workload,omitempty"` // INSTANCE.NAMESPACE
-	Port          uint32                 `protobuf:"varint,9,opt,name=port,proto3" json:"port,omitempty"`        // of the workload
+	Caller        string                 `protobuf:"bytes,7,opt,name=caller,proto3" json:"caller,omitempty"`                // SPIFFE ID; empty: none
+	Workload      string                 `protobuf:"bytes,8,opt,name=workload,proto3" json:"workload,omitempty"`            // INSTANCE.NAMESPACE
+	Port          uint32                 `protobuf:"varint,9,opt,name=port,proto3" json:"port,omitempty"`                   // of the workload
+	DryRun        *AuthorizeResponse     `protobuf:"bytes,10,opt,name=dry_run,json=dryRun,proto3" json:"dry_run,omitempty"` // the verdict of the workload's dry-run policies; absent if it has none
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -5369,6 +5370,13 @@ func (x *AuthorizeResponse) GetPort() uint32 {
 		return x.Port
 	}
 	return 0
+}
+
+func (x *AuthorizeResponse) GetDryRun() *AuthorizeResponse {
+	if x != nil {
+		return x.DryRun
+	}
+	return nil
 }
 
 type AuditRequest struct {
@@ -6552,7 +6560,7 @@ const file_api_adminpb_admin_proto_rawDesc = "" +
 	"\aheaders\x18\n" +
 	" \x03(\v2\x1f.isthmus.admin.v1.ExplainHeaderR\aheaders\x12\x16\n" +
 	"\x06claims\x18\v \x01(\tR\x06claims\x12\x18\n" +
-	"\aoutside\x18\f \x01(\bR\aoutside\"\xe1\x01\n" +
+	"\aoutside\x18\f \x01(\bR\aoutside\"\x9f\x02\n" +
 	"\x11AuthorizeResponse\x12\x18\n" +
 	"\aallowed\x18\x01 \x01(\bR\aallowed\x12\x16\n" +
 	"\x06object\x18\x02 \x01(\tR\x06object\x12\x12\n" +
@@ -6562,7 +6570,9 @@ const file_api_adminpb_admin_proto_rawDesc = "" +
 	"\x06reason\x18\x06 \x01(\tR\x06reason\x12\x16\n" +
 	"\x06caller\x18\a \x01(\tR\x06caller\x12\x1a\n" +
 	"\bworkload\x18\b \x01(\tR\bworkload\x12\x12\n" +
-	"\x04port\x18\t \x01(\rR\x04port\"N\n" +
+	"\x04port\x18\t \x01(\rR\x04port\x12<\n" +
+	"\adry_run\x18\n" +
+	" \x01(\v2#.isthmus.admin.v1.AuthorizeResponseR\x06dryRun\"N\n" +
 	"\fAuditRequest\x12\x14\n" +
 	"\x05since\x18\x01 \x01(\x04R\x05since\x12\x16\n" +
 	"\x06verify\x18\x02 \x01(\bR\x06verify\x12\x10\n" +
@@ -6784,15 +6794,16 @@ var file_api_adminpb_admin_proto_depIdxs = []int32{
 	69, // 45: isthmus.admin.v1.ExplainStep.rejected:type_name -> isthmus.admin.v1.ExplainRejected
 	71, // 46: isthmus.admin.v1.ExplainShare.endpoints:type_name -> isthmus.admin.v1.ExplainEndpoint
 	65, // 47: isthmus.admin.v1.AuthorizeRequest.headers:type_name -> isthmus.admin.v1.ExplainHeader
-	76, // 48: isthmus.admin.v1.AuditResponse.items:type_name -> isthmus.admin.v1.AuditItem
-	89, // 49: isthmus.admin.v1.AuditItem.detail:type_name -> isthmus.admin.v1.AuditItem.DetailEntry
-	79, // 50: isthmus.admin.v1.EvictClusterResponse.trusted_by:type_name -> isthmus.admin.v1.StillTrusting
-	79, // 51: isthmus.admin.v1.BlockClusterResponse.trusted_by:type_name -> isthmus.admin.v1.StillTrusting
-	52, // [52:52] is the sub-list for method output_type
-	52, // [52:52] is the sub-list for method input_type
-	52, // [52:52] is the sub-list for extension type_name
-	52, // [52:52] is the sub-list for extension extendee
-	0,  // [0:52] is the sub-list for field type_name
+	73, // 48: isthmus.admin.v1.AuthorizeResponse.dry_run:type_name -> isthmus.admin.v1.AuthorizeResponse
+	76, // 49: isthmus.admin.v1.AuditResponse.items:type_name -> isthmus.admin.v1.AuditItem
+	89, // 50: isthmus.admin.v1.AuditItem.detail:type_name -> isthmus.admin.v1.AuditItem.DetailEntry
+	79, // 51: isthmus.admin.v1.EvictClusterResponse.trusted_by:type_name -> isthmus.admin.v1.StillTrusting
+	79, // 52: isthmus.admin.v1.BlockClusterResponse.trusted_by:type_name -> isthmus.admin.v1.StillTrusting
+	53, // [53:53] is the sub-list for method output_type
+	53, // [53:53] is the sub-list for method input_type
+	53, // [53:53] is the sub-list for extension type_name
+	53, // [53:53] is the sub-list for extension extendee
+	0,  // [0:53] is the sub-list for field type_name
 }
 
 func init() { file_api_adminpb_admin_proto_init() }

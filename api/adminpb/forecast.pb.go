@@ -27,7 +27,7 @@ type ForecastRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Changes       []*ExplainChange       `protobuf:"bytes,1,rep,name=changes,proto3" json:"changes,omitempty"`                    // in order, at least one
 	Namespace     string                 `protobuf:"bytes,2,opt,name=namespace,proto3" json:"namespace,omitempty"`                // of documents in changes that name none
-	WindowMs      int64                  `protobuf:"varint,3,opt,name=window_ms,json=windowMs,proto3" json:"window_ms,omitempty"` // the calls of this time up to now; 0: a minute
+	WindowMs      int64                  `protobuf:"varint,3,opt,name=window_ms,json=windowMs,proto3" json:"window_ms,omitempty"` // the calls of this time up to now; 0: a minute, and an hour for access
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -85,12 +85,14 @@ func (x *ForecastRequest) GetWindowMs() int64 {
 
 // ForecastResponse is about the calls of this cluster's workloads. Rates are requests and connections per second.
 type ForecastResponse struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Edges         []*ForecastEdge        `protobuf:"bytes,1,rep,name=edges,proto3" json:"edges,omitempty"`
-	Clusters      []*ForecastCluster     `protobuf:"bytes,2,rep,name=clusters,proto3" json:"clusters,omitempty"`
-	Unserved      []string               `protobuf:"bytes,3,rep,name=unserved,proto3" json:"unserved,omitempty"` // hosts that nobody would answer, and somebody does now
-	Refused       []*ForecastRefused     `protobuf:"bytes,4,rep,name=refused,proto3" json:"refused,omitempty"`
-	Rest          uint32                 `protobuf:"varint,5,opt,name=rest,proto3" json:"rest,omitempty"` // calls that were not looked at, of the least busy
+	state    protoimpl.MessageState `protogen:"open.v1"`
+	Edges    []*ForecastEdge        `protobuf:"bytes,1,rep,name=edges,proto3" json:"edges,omitempty"`
+	Clusters []*ForecastCluster     `protobuf:"bytes,2,rep,name=clusters,proto3" json:"clusters,omitempty"`
+	Unserved []string               `protobuf:"bytes,3,rep,name=unserved,proto3" json:"unserved,omitempty"` // hosts that nobody would answer, and somebody does now
+	Refused  []*ForecastRefused     `protobuf:"bytes,4,rep,name=refused,proto3" json:"refused,omitempty"`
+	Rest     uint32                 `protobuf:"varint,5,opt,name=rest,proto3" json:"rest,omitempty"` // calls that were not looked at, of the least busy
+	// Set if the changes have a file, by releases after 0.8.0.
+	Access        *AccessForecast `protobuf:"bytes,6,opt,name=access,proto3" json:"access,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -158,6 +160,13 @@ func (x *ForecastResponse) GetRest() uint32 {
 		return x.Rest
 	}
 	return 0
+}
+
+func (x *ForecastResponse) GetAccess() *AccessForecast {
+	if x != nil {
+		return x.Access
+	}
+	return nil
 }
 
 type ForecastEdge struct {
@@ -399,6 +408,316 @@ func (x *ForecastRefused) GetReason() string {
 	return ""
 }
 
+// AccessForecast lists the recent clients that the policies in files would deny.
+type AccessForecast struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The files have only policies, so the response's routes say nothing more.
+	OnlyPolicies  bool              `protobuf:"varint,1,opt,name=only_policies,json=onlyPolicies,proto3" json:"only_policies,omitempty"`
+	DryRuns       []string          `protobuf:"bytes,2,rep,name=dry_runs,json=dryRuns,proto3" json:"dry_runs,omitempty"` // the files' dry-run policies, which were judged as enforced
+	Denials       []*ForecastDenial `protobuf:"bytes,3,rep,name=denials,proto3" json:"denials,omitempty"`
+	Periods       []*ForecastPeriod `protobuf:"bytes,4,rep,name=periods,proto3" json:"periods,omitempty"`
+	Notes         []*ForecastNote   `protobuf:"bytes,5,rep,name=notes,proto3" json:"notes,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *AccessForecast) Reset() {
+	*x = AccessForecast{}
+	mi := &file_api_adminpb_forecast_proto_msgTypes[5]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *AccessForecast) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*AccessForecast) ProtoMessage() {}
+
+func (x *AccessForecast) ProtoReflect() protoreflect.Message {
+	mi := &file_api_adminpb_forecast_proto_msgTypes[5]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use AccessForecast.ProtoReflect.Descriptor instead.
+func (*AccessForecast) Descriptor() ([]byte, []int) {
+	return file_api_adminpb_forecast_proto_rawDescGZIP(), []int{5}
+}
+
+func (x *AccessForecast) GetOnlyPolicies() bool {
+	if x != nil {
+		return x.OnlyPolicies
+	}
+	return false
+}
+
+func (x *AccessForecast) GetDryRuns() []string {
+	if x != nil {
+		return x.DryRuns
+	}
+	return nil
+}
+
+func (x *AccessForecast) GetDenials() []*ForecastDenial {
+	if x != nil {
+		return x.Denials
+	}
+	return nil
+}
+
+func (x *AccessForecast) GetPeriods() []*ForecastPeriod {
+	if x != nil {
+		return x.Periods
+	}
+	return nil
+}
+
+func (x *AccessForecast) GetNotes() []*ForecastNote {
+	if x != nil {
+		return x.Notes
+	}
+	return nil
+}
+
+type ForecastDenial struct {
+	state     protoimpl.MessageState `protogen:"open.v1"`
+	Cluster   string                 `protobuf:"bytes,1,opt,name=cluster,proto3" json:"cluster,omitempty"`     // whose sidecar would deny
+	Namespace string                 `protobuf:"bytes,2,opt,name=namespace,proto3" json:"namespace,omitempty"` // of that sidecar
+	// A principal, or "plaintext". For outbound traffic, the sidecar's own NAMESPACE/WORKLOAD.
+	Client string `protobuf:"bytes,3,opt,name=client,proto3" json:"client,omitempty"`
+	// The sidecar's NAMESPACE/WORKLOAD. For outbound traffic, "passthrough".
+	Destination   string   `protobuf:"bytes,4,opt,name=destination,proto3" json:"destination,omitempty"`
+	Addresses     []string `protobuf:"bytes,5,rep,name=addresses,proto3" json:"addresses,omitempty"` // of passthrough destinations, as far as the sidecar still has them
+	Calls         uint64   `protobuf:"varint,6,opt,name=calls,proto3" json:"calls,omitempty"`        // requests and connections in the period
+	Extent        string   `protobuf:"bytes,7,opt,name=extent,proto3" json:"extent,omitempty"`       // all, some (it depends on the request or the port) or unknown
+	Reason        string   `protobuf:"bytes,8,opt,name=reason,proto3" json:"reason,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ForecastDenial) Reset() {
+	*x = ForecastDenial{}
+	mi := &file_api_adminpb_forecast_proto_msgTypes[6]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ForecastDenial) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ForecastDenial) ProtoMessage() {}
+
+func (x *ForecastDenial) ProtoReflect() protoreflect.Message {
+	mi := &file_api_adminpb_forecast_proto_msgTypes[6]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ForecastDenial.ProtoReflect.Descriptor instead.
+func (*ForecastDenial) Descriptor() ([]byte, []int) {
+	return file_api_adminpb_forecast_proto_rawDescGZIP(), []int{6}
+}
+
+func (x *ForecastDenial) GetCluster() string {
+	if x != nil {
+		return x.Cluster
+	}
+	return ""
+}
+
+func (x *ForecastDenial) GetNamespace() string {
+	if x != nil {
+		return x.Namespace
+	}
+	return ""
+}
+
+func (x *ForecastDenial) GetClient() string {
+	if x != nil {
+		return x.Client
+	}
+	return ""
+}
+
+func (x *ForecastDenial) GetDestination() string {
+	if x != nil {
+		return x.Destination
+	}
+	return ""
+}
+
+func (x *ForecastDenial) GetAddresses() []string {
+	if x != nil {
+		return x.Addresses
+	}
+	return nil
+}
+
+func (x *ForecastDenial) GetCalls() uint64 {
+	if x != nil {
+		return x.Calls
+	}
+	return 0
+}
+
+func (x *ForecastDenial) GetExtent() string {
+	if x != nil {
+		return x.Extent
+	}
+	return ""
+}
+
+func (x *ForecastDenial) GetReason() string {
+	if x != nil {
+		return x.Reason
+	}
+	return ""
+}
+
+// ForecastPeriod is how much of a cluster's traffic was checked.
+type ForecastPeriod struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Cluster       string                 `protobuf:"bytes,1,opt,name=cluster,proto3" json:"cluster,omitempty"`
+	SpanMs        int64                  `protobuf:"varint,2,opt,name=span_ms,json=spanMs,proto3" json:"span_ms,omitempty"`
+	Namespaces    []string               `protobuf:"bytes,3,rep,name=namespaces,proto3" json:"namespaces,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ForecastPeriod) Reset() {
+	*x = ForecastPeriod{}
+	mi := &file_api_adminpb_forecast_proto_msgTypes[7]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ForecastPeriod) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ForecastPeriod) ProtoMessage() {}
+
+func (x *ForecastPeriod) ProtoReflect() protoreflect.Message {
+	mi := &file_api_adminpb_forecast_proto_msgTypes[7]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ForecastPeriod.ProtoReflect.Descriptor instead.
+func (*ForecastPeriod) Descriptor() ([]byte, []int) {
+	return file_api_adminpb_forecast_proto_rawDescGZIP(), []int{7}
+}
+
+func (x *ForecastPeriod) GetCluster() string {
+	if x != nil {
+		return x.Cluster
+	}
+	return ""
+}
+
+func (x *ForecastPeriod) GetSpanMs() int64 {
+	if x != nil {
+		return x.SpanMs
+	}
+	return 0
+}
+
+func (x *ForecastPeriod) GetNamespaces() []string {
+	if x != nil {
+		return x.Namespaces
+	}
+	return nil
+}
+
+// ForecastNote names what was not checked in one namespace of one cluster.
+type ForecastNote struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Cluster       string                 `protobuf:"bytes,1,opt,name=cluster,proto3" json:"cluster,omitempty"`
+	Namespace     string                 `protobuf:"bytes,2,opt,name=namespace,proto3" json:"namespace,omitempty"`
+	Code          string                 `protobuf:"bytes,3,opt,name=code,proto3" json:"code,omitempty"`
+	Text          string                 `protobuf:"bytes,4,opt,name=text,proto3" json:"text,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ForecastNote) Reset() {
+	*x = ForecastNote{}
+	mi := &file_api_adminpb_forecast_proto_msgTypes[8]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ForecastNote) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ForecastNote) ProtoMessage() {}
+
+func (x *ForecastNote) ProtoReflect() protoreflect.Message {
+	mi := &file_api_adminpb_forecast_proto_msgTypes[8]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ForecastNote.ProtoReflect.Descriptor instead.
+func (*ForecastNote) Descriptor() ([]byte, []int) {
+	return file_api_adminpb_forecast_proto_rawDescGZIP(), []int{8}
+}
+
+func (x *ForecastNote) GetCluster() string {
+	if x != nil {
+		return x.Cluster
+	}
+	return ""
+}
+
+func (x *ForecastNote) GetNamespace() string {
+	if x != nil {
+		return x.Namespace
+	}
+	return ""
+}
+
+func (x *ForecastNote) GetCode() string {
+	if x != nil {
+		return x.Code
+	}
+	return ""
+}
+
+func (x *ForecastNote) GetText() string {
+	if x != nil {
+		return x.Text
+	}
+	return ""
+}
+
 var File_api_adminpb_forecast_proto protoreflect.FileDescriptor
 
 const file_api_adminpb_forecast_proto_rawDesc = "" +
@@ -407,13 +726,14 @@ const file_api_adminpb_forecast_proto_rawDesc = "" +
 	"\x0fForecastRequest\x129\n" +
 	"\achanges\x18\x01 \x03(\v2\x1f.isthmus.admin.v1.ExplainChangeR\achanges\x12\x1c\n" +
 	"\tnamespace\x18\x02 \x01(\tR\tnamespace\x12\x1b\n" +
-	"\twindow_ms\x18\x03 \x01(\x03R\bwindowMs\"\xf4\x01\n" +
+	"\twindow_ms\x18\x03 \x01(\x03R\bwindowMs\"\xae\x02\n" +
 	"\x10ForecastResponse\x124\n" +
 	"\x05edges\x18\x01 \x03(\v2\x1e.isthmus.admin.v1.ForecastEdgeR\x05edges\x12=\n" +
 	"\bclusters\x18\x02 \x03(\v2!.isthmus.admin.v1.ForecastClusterR\bclusters\x12\x1a\n" +
 	"\bunserved\x18\x03 \x03(\tR\bunserved\x12;\n" +
 	"\arefused\x18\x04 \x03(\v2!.isthmus.admin.v1.ForecastRefusedR\arefused\x12\x12\n" +
-	"\x04rest\x18\x05 \x01(\rR\x04rest\"\xe4\x01\n" +
+	"\x04rest\x18\x05 \x01(\rR\x04rest\x128\n" +
+	"\x06access\x18\x06 \x01(\v2 .isthmus.admin.v1.AccessForecastR\x06access\"\xe4\x01\n" +
 	"\fForecastEdge\x12\x1c\n" +
 	"\tnamespace\x18\x01 \x01(\tR\tnamespace\x12\x1a\n" +
 	"\bworkload\x18\x02 \x01(\tR\bworkload\x12\x12\n" +
@@ -435,7 +755,33 @@ const file_api_adminpb_forecast_proto_rawDesc = "" +
 	"\tnamespace\x18\x01 \x01(\tR\tnamespace\x12\x1a\n" +
 	"\bworkload\x18\x02 \x01(\tR\bworkload\x12\x12\n" +
 	"\x04host\x18\x03 \x01(\tR\x04host\x12\x16\n" +
-	"\x06reason\x18\x04 \x01(\tR\x06reasonB!Z\x1fisthmus.dev/isthmus/api/adminpbb\x06proto3"
+	"\x06reason\x18\x04 \x01(\tR\x06reason\"\xfe\x01\n" +
+	"\x0eAccessForecast\x12#\n" +
+	"\ronly_policies\x18\x01 \x01(\bR\fonlyPolicies\x12\x19\n" +
+	"\bdry_runs\x18\x02 \x03(\tR\adryRuns\x12:\n" +
+	"\adenials\x18\x03 \x03(\v2 .isthmus.admin.v1.ForecastDenialR\adenials\x12:\n" +
+	"\aperiods\x18\x04 \x03(\v2 .isthmus.admin.v1.ForecastPeriodR\aperiods\x124\n" +
+	"\x05notes\x18\x05 \x03(\v2\x1e.isthmus.admin.v1.ForecastNoteR\x05notes\"\xe6\x01\n" +
+	"\x0eForecastDenial\x12\x18\n" +
+	"\acluster\x18\x01 \x01(\tR\acluster\x12\x1c\n" +
+	"\tnamespace\x18\x02 \x01(\tR\tnamespace\x12\x16\n" +
+	"\x06client\x18\x03 \x01(\tR\x06client\x12 \n" +
+	"\vdestination\x18\x04 \x01(\tR\vdestination\x12\x1c\n" +
+	"\taddresses\x18\x05 \x03(\tR\taddresses\x12\x14\n" +
+	"\x05calls\x18\x06 \x01(\x04R\x05calls\x12\x16\n" +
+	"\x06extent\x18\a \x01(\tR\x06extent\x12\x16\n" +
+	"\x06reason\x18\b \x01(\tR\x06reason\"c\n" +
+	"\x0eForecastPeriod\x12\x18\n" +
+	"\acluster\x18\x01 \x01(\tR\acluster\x12\x17\n" +
+	"\aspan_ms\x18\x02 \x01(\x03R\x06spanMs\x12\x1e\n" +
+	"\n" +
+	"namespaces\x18\x03 \x03(\tR\n" +
+	"namespaces\"n\n" +
+	"\fForecastNote\x12\x18\n" +
+	"\acluster\x18\x01 \x01(\tR\acluster\x12\x1c\n" +
+	"\tnamespace\x18\x02 \x01(\tR\tnamespace\x12\x12\n" +
+	"\x04code\x18\x03 \x01(\tR\x04code\x12\x12\n" +
+	"\x04text\x18\x04 \x01(\tR\x04textB!Z\x1fisthmus.dev/isthmus/api/adminpbb\x06proto3"
 
 var (
 	file_api_adminpb_forecast_proto_rawDescOnce sync.Once
@@ -449,25 +795,33 @@ func file_api_adminpb_forecast_proto_rawDescGZIP() []byte {
 	return file_api_adminpb_forecast_proto_rawDescData
 }
 
-var file_api_adminpb_forecast_proto_msgTypes = make([]protoimpl.MessageInfo, 5)
+var file_api_adminpb_forecast_proto_msgTypes = make([]protoimpl.MessageInfo, 9)
 var file_api_adminpb_forecast_proto_goTypes = []any{
 	(*ForecastRequest)(nil),  // 0: isthmus.admin.v1.ForecastRequest
 	(*ForecastResponse)(nil), // 1: isthmus.admin.v1.ForecastResponse
 	(*ForecastEdge)(nil),     // 2: isthmus.admin.v1.ForecastEdge
 	(*ForecastCluster)(nil),  // 3: isthmus.admin.v1.ForecastCluster
 	(*ForecastRefused)(nil),  // 4: isthmus.admin.v1.ForecastRefused
-	(*ExplainChange)(nil),    // 5: isthmus.admin.v1.ExplainChange
+	(*AccessForecast)(nil),   // 5: isthmus.admin.v1.AccessForecast
+	(*ForecastDenial)(nil),   // 6: isthmus.admin.v1.ForecastDenial
+	(*ForecastPeriod)(nil),   // 7: isthmus.admin.v1.ForecastPeriod
+	(*ForecastNote)(nil),     // 8: isthmus.admin.v1.ForecastNote
+	(*ExplainChange)(nil),    // 9: isthmus.admin.v1.ExplainChange
 }
 var file_api_adminpb_forecast_proto_depIdxs = []int32{
-	5, // 0: isthmus.admin.v1.ForecastRequest.changes:type_name -> isthmus.admin.v1.ExplainChange
+	9, // 0: isthmus.admin.v1.ForecastRequest.changes:type_name -> isthmus.admin.v1.ExplainChange
 	2, // 1: isthmus.admin.v1.ForecastResponse.edges:type_name -> isthmus.admin.v1.ForecastEdge
 	3, // 2: isthmus.admin.v1.ForecastResponse.clusters:type_name -> isthmus.admin.v1.ForecastCluster
 	4, // 3: isthmus.admin.v1.ForecastResponse.refused:type_name -> isthmus.admin.v1.ForecastRefused
-	4, // [4:4] is the sub-list for method output_type
-	4, // [4:4] is the sub-list for method input_type
-	4, // [4:4] is the sub-list for extension type_name
-	4, // [4:4] is the sub-list for extension extendee
-	0, // [0:4] is the sub-list for field type_name
+	5, // 4: isthmus.admin.v1.ForecastResponse.access:type_name -> isthmus.admin.v1.AccessForecast
+	6, // 5: isthmus.admin.v1.AccessForecast.denials:type_name -> isthmus.admin.v1.ForecastDenial
+	7, // 6: isthmus.admin.v1.AccessForecast.periods:type_name -> isthmus.admin.v1.ForecastPeriod
+	8, // 7: isthmus.admin.v1.AccessForecast.notes:type_name -> isthmus.admin.v1.ForecastNote
+	8, // [8:8] is the sub-list for method output_type
+	8, // [8:8] is the sub-list for method input_type
+	8, // [8:8] is the sub-list for extension type_name
+	8, // [8:8] is the sub-list for extension extendee
+	0, // [0:8] is the sub-list for field type_name
 }
 
 func init() { file_api_adminpb_forecast_proto_init() }
@@ -483,7 +837,7 @@ func file_api_adminpb_forecast_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_api_adminpb_forecast_proto_rawDesc), len(file_api_adminpb_forecast_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   5,
+			NumMessages:   9,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

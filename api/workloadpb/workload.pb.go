@@ -46,6 +46,8 @@ const (
 	Subject_SUBJECT_STATS Subject = 10
 	// Version, state, command line.
 	Subject_SUBJECT_SERVER Subject = 11
+	// The agent's own record of the calls that it has received: a JSON list of traffic.Recent. Release 0.8.0 rejects it.
+	Subject_SUBJECT_CLIENTS Subject = 12
 )
 
 // Enum value maps for Subject.
@@ -63,6 +65,7 @@ var (
 		9:  "SUBJECT_LOGGERS",
 		10: "SUBJECT_STATS",
 		11: "SUBJECT_SERVER",
+		12: "SUBJECT_CLIENTS",
 	}
 	Subject_value = map[string]int32{
 		"SUBJECT_UNSPECIFIED": 0,
@@ -77,6 +80,7 @@ var (
 		"SUBJECT_LOGGERS":     9,
 		"SUBJECT_STATS":       10,
 		"SUBJECT_SERVER":      11,
+		"SUBJECT_CLIENTS":     12,
 	}
 )
 
@@ -1649,7 +1653,7 @@ const file_api_workloadpb_workload_proto_rawDesc = "" +
 	"\x04part\x18\x02 \x01(\fR\x04part\x12\x12\n" +
 	"\x04last\x18\x03 \x01(\bR\x04last\x12\x14\n" +
 	"\x05error\x18\x04 \x01(\tR\x05error\x12\x16\n" +
-	"\x06silent\x18\x05 \x01(\bR\x06silent*\x86\x02\n" +
+	"\x06silent\x18\x05 \x01(\bR\x06silent*\x9b\x02\n" +
 	"\aSubject\x12\x17\n" +
 	"\x13SUBJECT_UNSPECIFIED\x10\x00\x12\x0f\n" +
 	"\vSUBJECT_ALL\x10\x01\x12\x15\n" +
@@ -1663,7 +1667,8 @@ const file_api_workloadpb_workload_proto_rawDesc = "" +
 	"\x0fSUBJECT_LOGGERS\x10\t\x12\x11\n" +
 	"\rSUBJECT_STATS\x10\n" +
 	"\x12\x12\n" +
-	"\x0eSUBJECT_SERVER\x10\vB$Z\"isthmus.dev/isthmus/api/workloadpbb\x06proto3"
+	"\x0eSUBJECT_SERVER\x10\v\x12\x13\n" +
+	"\x0fSUBJECT_CLIENTS\x10\fB$Z\"isthmus.dev/isthmus/api/workloadpbb\x06proto3"
 
 var (
 	file_api_workloadpb_workload_proto_rawDescOnce sync.Once

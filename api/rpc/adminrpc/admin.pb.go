@@ -25,7 +25,7 @@ var File_api_rpc_adminrpc_admin_proto protoreflect.FileDescriptor
 
 const file_api_rpc_adminrpc_admin_proto_rawDesc = "" +
 	"\n" +
-	"\x1capi/rpc/adminrpc/admin.proto\x12\x10isthmus.admin.v1\x1a\x17api/adminpb/admin.proto\x1a\x17api/adminpb/event.proto\x1a\x1aapi/adminpb/forecast.proto\x1a\x15api/adminpb/log.proto\x1a\x1aapi/adminpb/observer.proto\x1a\x16api/adminpb/past.proto\x1a\x17api/adminpb/query.proto\x1a\x18api/adminpb/secret.proto\x1a\x17api/adminpb/share.proto\x1a\x15api/adminpb/tap.proto\x1a\x17api/adminpb/trace.proto\x1a\x19api/adminpb/traffic.proto\x1a\x17api/adminpb/trust.proto2\xcc\x03\n" +
+	"\x1capi/rpc/adminrpc/admin.proto\x12\x10isthmus.admin.v1\x1a\x17api/adminpb/admin.proto\x1a\x17api/adminpb/event.proto\x1a\x1aapi/adminpb/forecast.proto\x1a\x15api/adminpb/log.proto\x1a\x1aapi/adminpb/observer.proto\x1a\x16api/adminpb/past.proto\x1a\x17api/adminpb/query.proto\x1a\x18api/adminpb/secret.proto\x1a\x17api/adminpb/share.proto\x1a\x15api/adminpb/tap.proto\x1a\x17api/adminpb/trace.proto\x1a\x19api/adminpb/traffic.proto\x1a\x17api/adminpb/trust.proto\x1a\x1eapi/rpc/adminrpc/preview.proto2\xcc\x03\n" +
 	"\x06Config\x12H\n" +
 	"\x05Apply\x12\x1e.isthmus.admin.v1.ApplyRequest\x1a\x1f.isthmus.admin.v1.ApplyResponse\x12B\n" +
 	"\x03Get\x12\x1c.isthmus.admin.v1.GetRequest\x1a\x1d.isthmus.admin.v1.GetResponse\x12G\n" +
@@ -46,7 +46,7 @@ const file_api_rpc_adminrpc_admin_proto_rawDesc = "" +
 	"\fListClusters\x12%.isthmus.admin.v1.ListClustersRequest\x1a&.isthmus.admin.v1.ListClustersResponse\x12]\n" +
 	"\fEvictCluster\x12%.isthmus.admin.v1.EvictClusterRequest\x1a&.isthmus.admin.v1.EvictClusterResponse\x12]\n" +
 	"\fBlockCluster\x12%.isthmus.admin.v1.BlockClusterRequest\x1a&.isthmus.admin.v1.BlockClusterResponse\x12f\n" +
-	"\x0fGrantNamespaces\x12(.isthmus.admin.v1.GrantNamespacesRequest\x1a).isthmus.admin.v1.GrantNamespacesResponse2\xd9\x0e\n" +
+	"\x0fGrantNamespaces\x12(.isthmus.admin.v1.GrantNamespacesRequest\x1a).isthmus.admin.v1.GrantNamespacesResponse2\xb8\x0f\n" +
 	"\x04Mesh\x12]\n" +
 	"\fListServices\x12%.isthmus.admin.v1.ListServicesRequest\x1a&.isthmus.admin.v1.ListServicesResponse\x12W\n" +
 	"\n" +
@@ -54,7 +54,8 @@ const file_api_rpc_adminrpc_admin_proto_rawDesc = "" +
 	"\rExportService\x12&.isthmus.admin.v1.ExportServiceRequest\x1a'.isthmus.admin.v1.ExportServiceResponse\x12Z\n" +
 	"\vProxyStatus\x12$.isthmus.admin.v1.ProxyStatusRequest\x1a%.isthmus.admin.v1.ProxyStatusResponse\x12[\n" +
 	"\fInspectProxy\x12%.isthmus.admin.v1.InspectProxyRequest\x1a\".isthmus.admin.v1.InspectProxyPart0\x01\x12N\n" +
-	"\aExplain\x12 .isthmus.admin.v1.ExplainRequest\x1a!.isthmus.admin.v1.ExplainResponse\x12T\n" +
+	"\aExplain\x12 .isthmus.admin.v1.ExplainRequest\x1a!.isthmus.admin.v1.ExplainResponse\x12]\n" +
+	"\fPreviewRoute\x12%.isthmus.admin.v1.PreviewRouteRequest\x1a&.isthmus.admin.v1.PreviewRouteResponse\x12T\n" +
 	"\tAuthorize\x12\".isthmus.admin.v1.AuthorizeRequest\x1a#.isthmus.admin.v1.AuthorizeResponse\x12Q\n" +
 	"\bForecast\x12!.isthmus.admin.v1.ForecastRequest\x1a\".isthmus.admin.v1.ForecastResponse\x12W\n" +
 	"\n" +
@@ -128,102 +129,104 @@ var file_api_rpc_adminrpc_admin_proto_goTypes = []any{
 	(*adminpb.ProxyStatusRequest)(nil),         // 20: isthmus.admin.v1.ProxyStatusRequest
 	(*adminpb.InspectProxyRequest)(nil),        // 21: isthmus.admin.v1.InspectProxyRequest
 	(*adminpb.ExplainRequest)(nil),             // 22: isthmus.admin.v1.ExplainRequest
-	(*adminpb.AuthorizeRequest)(nil),           // 23: isthmus.admin.v1.AuthorizeRequest
-	(*adminpb.ForecastRequest)(nil),            // 24: isthmus.admin.v1.ForecastRequest
-	(*adminpb.ListSharesRequest)(nil),          // 25: isthmus.admin.v1.ListSharesRequest
-	(*adminpb.StatRequest)(nil),                // 26: isthmus.admin.v1.StatRequest
-	(*adminpb.EdgesRequest)(nil),               // 27: isthmus.admin.v1.EdgesRequest
-	(*adminpb.ListTracesRequest)(nil),          // 28: isthmus.admin.v1.ListTracesRequest
-	(*adminpb.GetTraceRequest)(nil),            // 29: isthmus.admin.v1.GetTraceRequest
-	(*adminpb.TapRequest)(nil),                 // 30: isthmus.admin.v1.TapRequest
-	(*adminpb.QueryRequest)(nil),               // 31: isthmus.admin.v1.QueryRequest
-	(*adminpb.ListMetricsRequest)(nil),         // 32: isthmus.admin.v1.ListMetricsRequest
-	(*adminpb.EventsRequest)(nil),              // 33: isthmus.admin.v1.EventsRequest
-	(*adminpb.CheckRequest)(nil),               // 34: isthmus.admin.v1.CheckRequest
-	(*adminpb.PastRequest)(nil),                // 35: isthmus.admin.v1.PastRequest
-	(*adminpb.CompareRequest)(nil),             // 36: isthmus.admin.v1.CompareRequest
-	(*adminpb.RegisterWorkloadRequest)(nil),    // 37: isthmus.admin.v1.RegisterWorkloadRequest
-	(*adminpb.DeregisterWorkloadRequest)(nil),  // 38: isthmus.admin.v1.DeregisterWorkloadRequest
-	(*adminpb.TrustStatusRequest)(nil),         // 39: isthmus.admin.v1.TrustStatusRequest
-	(*adminpb.VerifyTrustRequest)(nil),         // 40: isthmus.admin.v1.VerifyTrustRequest
-	(*adminpb.RotateRootRequest)(nil),          // 41: isthmus.admin.v1.RotateRootRequest
-	(*adminpb.ResumeRotationRequest)(nil),      // 42: isthmus.admin.v1.ResumeRotationRequest
-	(*adminpb.AbortRotationRequest)(nil),       // 43: isthmus.admin.v1.AbortRotationRequest
-	(*adminpb.AuditRequest)(nil),               // 44: isthmus.admin.v1.AuditRequest
-	(*adminpb.BackupAuthorityRequest)(nil),     // 45: isthmus.admin.v1.BackupAuthorityRequest
-	(*adminpb.RenewRecoveryRequest)(nil),       // 46: isthmus.admin.v1.RenewRecoveryRequest
-	(*adminpb.RestoreAuthorityRequest)(nil),    // 47: isthmus.admin.v1.RestoreAuthorityRequest
-	(*adminpb.TrustBundleRequest)(nil),         // 48: isthmus.admin.v1.TrustBundleRequest
-	(*adminpb.MakeLinkRequest)(nil),            // 49: isthmus.admin.v1.MakeLinkRequest
-	(*adminpb.ListLinksRequest)(nil),           // 50: isthmus.admin.v1.ListLinksRequest
-	(*adminpb.AcceptLinkRequest)(nil),          // 51: isthmus.admin.v1.AcceptLinkRequest
-	(*adminpb.RemoveLinkRequest)(nil),          // 52: isthmus.admin.v1.RemoveLinkRequest
-	(*adminpb.ServeBundleRequest)(nil),         // 53: isthmus.admin.v1.ServeBundleRequest
-	(*adminpb.CreateSecretRequest)(nil),        // 54: isthmus.admin.v1.CreateSecretRequest
-	(*adminpb.ListSecretsRequest)(nil),         // 55: isthmus.admin.v1.ListSecretsRequest
-	(*adminpb.DeleteSecretRequest)(nil),        // 56: isthmus.admin.v1.DeleteSecretRequest
-	(*adminpb.LogLevelsRequest)(nil),           // 57: isthmus.admin.v1.LogLevelsRequest
-	(*adminpb.IssueCredentialRequest)(nil),     // 58: isthmus.admin.v1.IssueCredentialRequest
-	(*adminpb.ListCredentialsRequest)(nil),     // 59: isthmus.admin.v1.ListCredentialsRequest
-	(*adminpb.RevokeCredentialRequest)(nil),    // 60: isthmus.admin.v1.RevokeCredentialRequest
-	(*adminpb.ApplyResponse)(nil),              // 61: isthmus.admin.v1.ApplyResponse
-	(*adminpb.GetResponse)(nil),                // 62: isthmus.admin.v1.GetResponse
-	(*adminpb.WatchEvent)(nil),                 // 63: isthmus.admin.v1.WatchEvent
-	(*adminpb.HistoryResponse)(nil),            // 64: isthmus.admin.v1.HistoryResponse
-	(*adminpb.DeleteResponse)(nil),             // 65: isthmus.admin.v1.DeleteResponse
-	(*adminpb.AnalyzeResponse)(nil),            // 66: isthmus.admin.v1.AnalyzeResponse
-	(*adminpb.StatusResponse)(nil),             // 67: isthmus.admin.v1.StatusResponse
-	(*adminpb.InitResponse)(nil),               // 68: isthmus.admin.v1.InitResponse
-	(*adminpb.CreateTokenResponse)(nil),        // 69: isthmus.admin.v1.CreateTokenResponse
-	(*adminpb.ListTokensResponse)(nil),         // 70: isthmus.admin.v1.ListTokensResponse
-	(*adminpb.RevokeTokenResponse)(nil),        // 71: isthmus.admin.v1.RevokeTokenResponse
-	(*adminpb.JoinResponse)(nil),               // 72: isthmus.admin.v1.JoinResponse
-	(*adminpb.LeaveResponse)(nil),              // 73: isthmus.admin.v1.LeaveResponse
-	(*adminpb.ListClustersResponse)(nil),       // 74: isthmus.admin.v1.ListClustersResponse
-	(*adminpb.EvictClusterResponse)(nil),       // 75: isthmus.admin.v1.EvictClusterResponse
-	(*adminpb.BlockClusterResponse)(nil),       // 76: isthmus.admin.v1.BlockClusterResponse
-	(*adminpb.GrantNamespacesResponse)(nil),    // 77: isthmus.admin.v1.GrantNamespacesResponse
-	(*adminpb.ListServicesResponse)(nil),       // 78: isthmus.admin.v1.ListServicesResponse
-	(*adminpb.ListRoutesResponse)(nil),         // 79: isthmus.admin.v1.ListRoutesResponse
-	(*adminpb.ExportServiceResponse)(nil),      // 80: isthmus.admin.v1.ExportServiceResponse
-	(*adminpb.ProxyStatusResponse)(nil),        // 81: isthmus.admin.v1.ProxyStatusResponse
-	(*adminpb.InspectProxyPart)(nil),           // 82: isthmus.admin.v1.InspectProxyPart
-	(*adminpb.ExplainResponse)(nil),            // 83: isthmus.admin.v1.ExplainResponse
-	(*adminpb.AuthorizeResponse)(nil),          // 84: isthmus.admin.v1.AuthorizeResponse
-	(*adminpb.ForecastResponse)(nil),           // 85: isthmus.admin.v1.ForecastResponse
-	(*adminpb.ListSharesResponse)(nil),         // 86: isthmus.admin.v1.ListSharesResponse
-	(*adminpb.StatResponse)(nil),               // 87: isthmus.admin.v1.StatResponse
-	(*adminpb.EdgesResponse)(nil),              // 88: isthmus.admin.v1.EdgesResponse
-	(*adminpb.ListTracesResponse)(nil),         // 89: isthmus.admin.v1.ListTracesResponse
-	(*adminpb.GetTraceResponse)(nil),           // 90: isthmus.admin.v1.GetTraceResponse
-	(*adminpb.TapResponse)(nil),                // 91: isthmus.admin.v1.TapResponse
-	(*adminpb.QueryResponse)(nil),              // 92: isthmus.admin.v1.QueryResponse
-	(*adminpb.ListMetricsResponse)(nil),        // 93: isthmus.admin.v1.ListMetricsResponse
-	(*adminpb.Event)(nil),                      // 94: isthmus.admin.v1.Event
-	(*adminpb.CheckResponse)(nil),              // 95: isthmus.admin.v1.CheckResponse
-	(*adminpb.PastResponse)(nil),               // 96: isthmus.admin.v1.PastResponse
-	(*adminpb.CompareResponse)(nil),            // 97: isthmus.admin.v1.CompareResponse
-	(*adminpb.RegisterWorkloadResponse)(nil),   // 98: isthmus.admin.v1.RegisterWorkloadResponse
-	(*adminpb.DeregisterWorkloadResponse)(nil), // 99: isthmus.admin.v1.DeregisterWorkloadResponse
-	(*adminpb.TrustStatusResponse)(nil),        // 100: isthmus.admin.v1.TrustStatusResponse
-	(*adminpb.VerifyTrustResponse)(nil),        // 101: isthmus.admin.v1.VerifyTrustResponse
-	(*adminpb.RotateRootResponse)(nil),         // 102: isthmus.admin.v1.RotateRootResponse
-	(*adminpb.ResumeRotationResponse)(nil),     // 103: isthmus.admin.v1.ResumeRotationResponse
-	(*adminpb.AbortRotationResponse)(nil),      // 104: isthmus.admin.v1.AbortRotationResponse
-	(*adminpb.AuditResponse)(nil),              // 105: isthmus.admin.v1.AuditResponse
-	(*adminpb.BackupAuthorityResponse)(nil),    // 106: isthmus.admin.v1.BackupAuthorityResponse
-	(*adminpb.RenewRecoveryResponse)(nil),      // 107: isthmus.admin.v1.RenewRecoveryResponse
-	(*adminpb.RestoreAuthorityResponse)(nil),   // 108: isthmus.admin.v1.RestoreAuthorityResponse
-	(*adminpb.TrustBundleResponse)(nil),        // 109: isthmus.admin.v1.TrustBundleResponse
-	(*adminpb.Link)(nil),                       // 110: isthmus.admin.v1.Link
-	(*adminpb.ListLinksResponse)(nil),          // 111: isthmus.admin.v1.ListLinksResponse
-	(*adminpb.Secret)(nil),                     // 112: isthmus.admin.v1.Secret
-	(*adminpb.ListSecretsResponse)(nil),        // 113: isthmus.admin.v1.ListSecretsResponse
-	(*adminpb.DeleteSecretResponse)(nil),       // 114: isthmus.admin.v1.DeleteSecretResponse
-	(*adminpb.LogLevelsResponse)(nil),          // 115: isthmus.admin.v1.LogLevelsResponse
-	(*adminpb.IssueCredentialResponse)(nil),    // 116: isthmus.admin.v1.IssueCredentialResponse
-	(*adminpb.ListCredentialsResponse)(nil),    // 117: isthmus.admin.v1.ListCredentialsResponse
-	(*adminpb.RevokeCredentialResponse)(nil),   // 118: isthmus.admin.v1.RevokeCredentialResponse
+	(*PreviewRouteRequest)(nil),                // 23: isthmus.admin.v1.PreviewRouteRequest
+	(*adminpb.AuthorizeRequest)(nil),           // 24: isthmus.admin.v1.AuthorizeRequest
+	(*adminpb.ForecastRequest)(nil),            // 25: isthmus.admin.v1.ForecastRequest
+	(*adminpb.ListSharesRequest)(nil),          // 26: isthmus.admin.v1.ListSharesRequest
+	(*adminpb.StatRequest)(nil),                // 27: isthmus.admin.v1.StatRequest
+	(*adminpb.EdgesRequest)(nil),               // 28: isthmus.admin.v1.EdgesRequest
+	(*adminpb.ListTracesRequest)(nil),          // 29: isthmus.admin.v1.ListTracesRequest
+	(*adminpb.GetTraceRequest)(nil),            // 30: isthmus.admin.v1.GetTraceRequest
+	(*adminpb.TapRequest)(nil),                 // 31: isthmus.admin.v1.TapRequest
+	(*adminpb.QueryRequest)(nil),               // 32: isthmus.admin.v1.QueryRequest
+	(*adminpb.ListMetricsRequest)(nil),         // 33: isthmus.admin.v1.ListMetricsRequest
+	(*adminpb.EventsRequest)(nil),              // 34: isthmus.admin.v1.EventsRequest
+	(*adminpb.CheckRequest)(nil),               // 35: isthmus.admin.v1.CheckRequest
+	(*adminpb.PastRequest)(nil),                // 36: isthmus.admin.v1.PastRequest
+	(*adminpb.CompareRequest)(nil),             // 37: isthmus.admin.v1.CompareRequest
+	(*adminpb.RegisterWorkloadRequest)(nil),    // 38: isthmus.admin.v1.RegisterWorkloadRequest
+	(*adminpb.DeregisterWorkloadRequest)(nil),  // 39: isthmus.admin.v1.DeregisterWorkloadRequest
+	(*adminpb.TrustStatusRequest)(nil),         // 40: isthmus.admin.v1.TrustStatusRequest
+	(*adminpb.VerifyTrustRequest)(nil),         // 41: isthmus.admin.v1.VerifyTrustRequest
+	(*adminpb.RotateRootRequest)(nil),          // 42: isthmus.admin.v1.RotateRootRequest
+	(*adminpb.ResumeRotationRequest)(nil),      // 43: isthmus.admin.v1.ResumeRotationRequest
+	(*adminpb.AbortRotationRequest)(nil),       // 44: isthmus.admin.v1.AbortRotationRequest
+	(*adminpb.AuditRequest)(nil),               // 45: isthmus.admin.v1.AuditRequest
+	(*adminpb.BackupAuthorityRequest)(nil),     // 46: isthmus.admin.v1.BackupAuthorityRequest
+	(*adminpb.RenewRecoveryRequest)(nil),       // 47: isthmus.admin.v1.RenewRecoveryRequest
+	(*adminpb.RestoreAuthorityRequest)(nil),    // 48: isthmus.admin.v1.RestoreAuthorityRequest
+	(*adminpb.TrustBundleRequest)(nil),         // 49: isthmus.admin.v1.TrustBundleRequest
+	(*adminpb.MakeLinkRequest)(nil),            // 50: isthmus.admin.v1.MakeLinkRequest
+	(*adminpb.ListLinksRequest)(nil),           // 51: isthmus.admin.v1.ListLinksRequest
+	(*adminpb.AcceptLinkRequest)(nil),          // 52: isthmus.admin.v1.AcceptLinkRequest
+	(*adminpb.RemoveLinkRequest)(nil),          // 53: isthmus.admin.v1.RemoveLinkRequest
+	(*adminpb.ServeBundleRequest)(nil),         // 54: isthmus.admin.v1.ServeBundleRequest
+	(*adminpb.CreateSecretRequest)(nil),        // 55: isthmus.admin.v1.CreateSecretRequest
+	(*adminpb.ListSecretsRequest)(nil),         // 56: isthmus.admin.v1.ListSecretsRequest
+	(*adminpb.DeleteSecretRequest)(nil),        // 57: isthmus.admin.v1.DeleteSecretRequest
+	(*adminpb.LogLevelsRequest)(nil),           // 58: isthmus.admin.v1.LogLevelsRequest
+	(*adminpb.IssueCredentialRequest)(nil),     // 59: isthmus.admin.v1.IssueCredentialRequest
+	(*adminpb.ListCredentialsRequest)(nil),     // 60: isthmus.admin.v1.ListCredentialsRequest
+	(*adminpb.RevokeCredentialRequest)(nil),    // 61: isthmus.admin.v1.RevokeCredentialRequest
+	(*adminpb.ApplyResponse)(nil),              // 62: isthmus.admin.v1.ApplyResponse
+	(*adminpb.GetResponse)(nil),                // 63: isthmus.admin.v1.GetResponse
+	(*adminpb.WatchEvent)(nil),                 // 64: isthmus.admin.v1.WatchEvent
+	(*adminpb.HistoryResponse)(nil),            // 65: isthmus.admin.v1.HistoryResponse
+	(*adminpb.DeleteResponse)(nil),             // 66: isthmus.admin.v1.DeleteResponse
+	(*adminpb.AnalyzeResponse)(nil),            // 67: isthmus.admin.v1.AnalyzeResponse
+	(*adminpb.StatusResponse)(nil),             // 68: isthmus.admin.v1.StatusResponse
+	(*adminpb.InitResponse)(nil),               // 69: isthmus.admin.v1.InitResponse
+	(*adminpb.CreateTokenResponse)(nil),        // 70: isthmus.admin.v1.CreateTokenResponse
+	(*adminpb.ListTokensResponse)(nil),         // 71: isthmus.admin.v1.ListTokensResponse
+	(*adminpb.RevokeTokenResponse)(nil),        // 72: isthmus.admin.v1.RevokeTokenResponse
+	(*adminpb.JoinResponse)(nil),               // 73: isthmus.admin.v1.JoinResponse
+	(*adminpb.LeaveResponse)(nil),              // 74: isthmus.admin.v1.LeaveResponse
+	(*adminpb.ListClustersResponse)(nil),       // 75: isthmus.admin.v1.ListClustersResponse
+	(*adminpb.EvictClusterResponse)(nil),       // 76: isthmus.admin.v1.EvictClusterResponse
+	(*adminpb.BlockClusterResponse)(nil),       // 77: isthmus.admin.v1.BlockClusterResponse
+	(*adminpb.GrantNamespacesResponse)(nil),    // 78: isthmus.admin.v1.GrantNamespacesResponse
+	(*adminpb.ListServicesResponse)(nil),       // 79: isthmus.admin.v1.ListServicesResponse
+	(*adminpb.ListRoutesResponse)(nil),         // 80: isthmus.admin.v1.ListRoutesResponse
+	(*adminpb.ExportServiceResponse)(nil),      // 81: isthmus.admin.v1.ExportServiceResponse
+	(*adminpb.ProxyStatusResponse)(nil),        // 82: isthmus.admin.v1.ProxyStatusResponse
+	(*adminpb.InspectProxyPart)(nil),           // 83: isthmus.admin.v1.InspectProxyPart
+	(*adminpb.ExplainResponse)(nil),            // 84: isthmus.admin.v1.ExplainResponse
+	(*PreviewRouteResponse)(nil),               // 85: isthmus.admin.v1.PreviewRouteResponse
+	(*adminpb.AuthorizeResponse)(nil),          // 86: isthmus.admin.v1.AuthorizeResponse
+	(*adminpb.ForecastResponse)(nil),           // 87: isthmus.admin.v1.ForecastResponse
+	(*adminpb.ListSharesResponse)(nil),         // 88: isthmus.admin.v1.ListSharesResponse
+	(*adminpb.StatResponse)(nil),               // 89: isthmus.admin.v1.StatResponse
+	(*adminpb.EdgesResponse)(nil),              // 90: isthmus.admin.v1.EdgesResponse
+	(*adminpb.ListTracesResponse)(nil),         // 91: isthmus.admin.v1.ListTracesResponse
+	(*adminpb.GetTraceResponse)(nil),           // 92: isthmus.admin.v1.GetTraceResponse
+	(*adminpb.TapResponse)(nil),                // 93: isthmus.admin.v1.TapResponse
+	(*adminpb.QueryResponse)(nil),              // 94: isthmus.admin.v1.QueryResponse
+	(*adminpb.ListMetricsResponse)(nil),        // 95: isthmus.admin.v1.ListMetricsResponse
+	(*adminpb.Event)(nil),                      // 96: isthmus.admin.v1.Event
+	(*adminpb.CheckResponse)(nil),              // 97: isthmus.admin.v1.CheckResponse
+	(*adminpb.PastResponse)(nil),               // 98: isthmus.admin.v1.PastResponse
+	(*adminpb.CompareResponse)(nil),            // 99: isthmus.admin.v1.CompareResponse
+	(*adminpb.RegisterWorkloadResponse)(nil),   // 100: isthmus.admin.v1.RegisterWorkloadResponse
+	(*adminpb.DeregisterWorkloadResponse)(nil), // 101: isthmus.admin.v1.DeregisterWorkloadResponse
+	(*adminpb.TrustStatusResponse)(nil),        // 102: isthmus.admin.v1.TrustStatusResponse
+	(*adminpb.VerifyTrustResponse)(nil),        // 103: isthmus.admin.v1.VerifyTrustResponse
+	(*adminpb.RotateRootResponse)(nil),         // 104: isthmus.admin.v1.RotateRootResponse
+	(*adminpb.ResumeRotationResponse)(nil),     // 105: isthmus.admin.v1.ResumeRotationResponse
+	(*adminpb.AbortRotationResponse)(nil),      // 106: isthmus.admin.v1.AbortRotationResponse
+	(*adminpb.AuditResponse)(nil),              // 107: isthmus.admin.v1.AuditResponse
+	(*adminpb.BackupAuthorityResponse)(nil),    // 108: isthmus.admin.v1.BackupAuthorityResponse
+	(*adminpb.RenewRecoveryResponse)(nil),      // 109: isthmus.admin.v1.RenewRecoveryResponse
+	(*adminpb.RestoreAuthorityResponse)(nil),   // 110: isthmus.admin.v1.RestoreAuthorityResponse
+	(*adminpb.TrustBundleResponse)(nil),        // 111: isthmus.admin.v1.TrustBundleResponse
+	(*adminpb.Link)(nil),                       // 112: isthmus.admin.v1.Link
+	(*adminpb.ListLinksResponse)(nil),          // 113: isthmus.admin.v1.ListLinksResponse
+	(*adminpb.Secret)(nil),                     // 114: isthmus.admin.v1.Secret
+	(*adminpb.ListSecretsResponse)(nil),        // 115: isthmus.admin.v1.ListSecretsResponse
+	(*adminpb.DeleteSecretResponse)(nil),       // 116: isthmus.admin.v1.DeleteSecretResponse
+	(*adminpb.LogLevelsResponse)(nil),          // 117: isthmus.admin.v1.LogLevelsResponse
+	(*adminpb.IssueCredentialResponse)(nil),    // 118: isthmus.admin.v1.IssueCredentialResponse
+	(*adminpb.ListCredentialsResponse)(nil),    // 119: isthmus.admin.v1.ListCredentialsResponse
+	(*adminpb.RevokeCredentialResponse)(nil),   // 120: isthmus.admin.v1.RevokeCredentialResponse
 }
 var file_api_rpc_adminrpc_admin_proto_depIdxs = []int32{
 	0,   // 0: isthmus.admin.v1.Config.Apply:input_type -> isthmus.admin.v1.ApplyRequest
@@ -249,107 +252,109 @@ var file_api_rpc_adminrpc_admin_proto_depIdxs = []int32{
 	20,  // 20: isthmus.admin.v1.Mesh.ProxyStatus:input_type -> isthmus.admin.v1.ProxyStatusRequest
 	21,  // 21: isthmus.admin.v1.Mesh.InspectProxy:input_type -> isthmus.admin.v1.InspectProxyRequest
 	22,  // 22: isthmus.admin.v1.Mesh.Explain:input_type -> isthmus.admin.v1.ExplainRequest
-	23,  // 23: isthmus.admin.v1.Mesh.Authorize:input_type -> isthmus.admin.v1.AuthorizeRequest
-	24,  // 24: isthmus.admin.v1.Mesh.Forecast:input_type -> isthmus.admin.v1.ForecastRequest
-	25,  // 25: isthmus.admin.v1.Mesh.ListShares:input_type -> isthmus.admin.v1.ListSharesRequest
-	26,  // 26: isthmus.admin.v1.Mesh.Stat:input_type -> isthmus.admin.v1.StatRequest
-	27,  // 27: isthmus.admin.v1.Mesh.Edges:input_type -> isthmus.admin.v1.EdgesRequest
-	28,  // 28: isthmus.admin.v1.Mesh.ListTraces:input_type -> isthmus.admin.v1.ListTracesRequest
-	29,  // 29: isthmus.admin.v1.Mesh.GetTrace:input_type -> isthmus.admin.v1.GetTraceRequest
-	30,  // 30: isthmus.admin.v1.Mesh.Tap:input_type -> isthmus.admin.v1.TapRequest
-	31,  // 31: isthmus.admin.v1.Mesh.Query:input_type -> isthmus.admin.v1.QueryRequest
-	32,  // 32: isthmus.admin.v1.Mesh.ListMetrics:input_type -> isthmus.admin.v1.ListMetricsRequest
-	33,  // 33: isthmus.admin.v1.Mesh.Events:input_type -> isthmus.admin.v1.EventsRequest
-	34,  // 34: isthmus.admin.v1.Mesh.Check:input_type -> isthmus.admin.v1.CheckRequest
-	35,  // 35: isthmus.admin.v1.Mesh.Past:input_type -> isthmus.admin.v1.PastRequest
-	36,  // 36: isthmus.admin.v1.Mesh.Compare:input_type -> isthmus.admin.v1.CompareRequest
-	37,  // 37: isthmus.admin.v1.Mesh.RegisterWorkload:input_type -> isthmus.admin.v1.RegisterWorkloadRequest
-	38,  // 38: isthmus.admin.v1.Mesh.DeregisterWorkload:input_type -> isthmus.admin.v1.DeregisterWorkloadRequest
-	39,  // 39: isthmus.admin.v1.Trust.TrustStatus:input_type -> isthmus.admin.v1.TrustStatusRequest
-	40,  // 40: isthmus.admin.v1.Trust.VerifyTrust:input_type -> isthmus.admin.v1.VerifyTrustRequest
-	41,  // 41: isthmus.admin.v1.Trust.RotateRoot:input_type -> isthmus.admin.v1.RotateRootRequest
-	42,  // 42: isthmus.admin.v1.Trust.ResumeRotation:input_type -> isthmus.admin.v1.ResumeRotationRequest
-	43,  // 43: isthmus.admin.v1.Trust.AbortRotation:input_type -> isthmus.admin.v1.AbortRotationRequest
-	44,  // 44: isthmus.admin.v1.Trust.Audit:input_type -> isthmus.admin.v1.AuditRequest
-	45,  // 45: isthmus.admin.v1.Trust.BackupAuthority:input_type -> isthmus.admin.v1.BackupAuthorityRequest
-	46,  // 46: isthmus.admin.v1.Trust.RenewRecovery:input_type -> isthmus.admin.v1.RenewRecoveryRequest
-	47,  // 47: isthmus.admin.v1.Trust.RestoreAuthority:input_type -> isthmus.admin.v1.RestoreAuthorityRequest
-	48,  // 48: isthmus.admin.v1.Trust.TrustBundle:input_type -> isthmus.admin.v1.TrustBundleRequest
-	49,  // 49: isthmus.admin.v1.Trust.MakeLink:input_type -> isthmus.admin.v1.MakeLinkRequest
-	50,  // 50: isthmus.admin.v1.Trust.ListLinks:input_type -> isthmus.admin.v1.ListLinksRequest
-	51,  // 51: isthmus.admin.v1.Trust.AcceptLink:input_type -> isthmus.admin.v1.AcceptLinkRequest
-	52,  // 52: isthmus.admin.v1.Trust.RemoveLink:input_type -> isthmus.admin.v1.RemoveLinkRequest
-	53,  // 53: isthmus.admin.v1.Trust.ServeBundle:input_type -> isthmus.admin.v1.ServeBundleRequest
-	54,  // 54: isthmus.admin.v1.Secrets.CreateSecret:input_type -> isthmus.admin.v1.CreateSecretRequest
-	55,  // 55: isthmus.admin.v1.Secrets.ListSecrets:input_type -> isthmus.admin.v1.ListSecretsRequest
-	56,  // 56: isthmus.admin.v1.Secrets.DeleteSecret:input_type -> isthmus.admin.v1.DeleteSecretRequest
-	57,  // 57: isthmus.admin.v1.Program.LogLevels:input_type -> isthmus.admin.v1.LogLevelsRequest
-	58,  // 58: isthmus.admin.v1.Observers.IssueCredential:input_type -> isthmus.admin.v1.IssueCredentialRequest
-	59,  // 59: isthmus.admin.v1.Observers.ListCredentials:input_type -> isthmus.admin.v1.ListCredentialsRequest
-	60,  // 60: isthmus.admin.v1.Observers.RevokeCredential:input_type -> isthmus.admin.v1.RevokeCredentialRequest
-	61,  // 61: isthmus.admin.v1.Config.Apply:output_type -> isthmus.admin.v1.ApplyResponse
-	62,  // 62: isthmus.admin.v1.Config.Get:output_type -> isthmus.admin.v1.GetResponse
-	63,  // 63: isthmus.admin.v1.Config.Watch:output_type -> isthmus.admin.v1.WatchEvent
-	64,  // 64: isthmus.admin.v1.Config.History:output_type -> isthmus.admin.v1.HistoryResponse
-	65,  // 65: isthmus.admin.v1.Config.Delete:output_type -> isthmus.admin.v1.DeleteResponse
-	66,  // 66: isthmus.admin.v1.Config.Analyze:output_type -> isthmus.admin.v1.AnalyzeResponse
-	67,  // 67: isthmus.admin.v1.Federation.Status:output_type -> isthmus.admin.v1.StatusResponse
-	68,  // 68: isthmus.admin.v1.Federation.Init:output_type -> isthmus.admin.v1.InitResponse
-	69,  // 69: isthmus.admin.v1.Federation.CreateToken:output_type -> isthmus.admin.v1.CreateTokenResponse
-	70,  // 70: isthmus.admin.v1.Federation.ListTokens:output_type -> isthmus.admin.v1.ListTokensResponse
-	71,  // 71: isthmus.admin.v1.Federation.RevokeToken:output_type -> isthmus.admin.v1.RevokeTokenResponse
-	72,  // 72: isthmus.admin.v1.Federation.Join:output_type -> isthmus.admin.v1.JoinResponse
-	73,  // 73: isthmus.admin.v1.Federation.Leave:output_type -> isthmus.admin.v1.LeaveResponse
-	74,  // 74: isthmus.admin.v1.Federation.ListClusters:output_type -> isthmus.admin.v1.ListClustersResponse
-	75,  // 75: isthmus.admin.v1.Federation.EvictCluster:output_type -> isthmus.admin.v1.EvictClusterResponse
-	76,  // 76: isthmus.admin.v1.Federation.BlockCluster:output_type -> isthmus.admin.v1.BlockClusterResponse
-	77,  // 77: isthmus.admin.v1.Federation.GrantNamespaces:output_type -> isthmus.admin.v1.GrantNamespacesResponse
-	78,  // 78: isthmus.admin.v1.Mesh.ListServices:output_type -> isthmus.admin.v1.ListServicesResponse
-	79,  // 79: isthmus.admin.v1.Mesh.ListRoutes:output_type -> isthmus.admin.v1.ListRoutesResponse
-	80,  // 80: isthmus.admin.v1.Mesh.ExportService:output_type -> isthmus.admin.v1.ExportServiceResponse
-	81,  // 81: isthmus.admin.v1.Mesh.ProxyStatus:output_type -> isthmus.admin.v1.ProxyStatusResponse
-	82,  // 82: isthmus.admin.v1.Mesh.InspectProxy:output_type -> isthmus.admin.v1.InspectProxyPart
-	83,  // 83: isthmus.admin.v1.Mesh.Explain:output_type -> isthmus.admin.v1.ExplainResponse
-	84,  // 84: isthmus.admin.v1.Mesh.Authorize:output_type -> isthmus.admin.v1.AuthorizeResponse
-	85,  // 85: isthmus.admin.v1.Mesh.Forecast:output_type -> isthmus.admin.v1.ForecastResponse
-	86,  // 86: isthmus.admin.v1.Mesh.ListShares:output_type -> isthmus.admin.v1.ListSharesResponse
-	87,  // 87: isthmus.admin.v1.Mesh.Stat:output_type -> isthmus.admin.v1.StatResponse
-	88,  // 88: isthmus.admin.v1.Mesh.Edges:output_type -> isthmus.admin.v1.EdgesResponse
-	89,  // 89: isthmus.admin.v1.Mesh.ListTraces:output_type -> isthmus.admin.v1.ListTracesResponse
-	90,  // 90: isthmus.admin.v1.Mesh.GetTrace:output_type -> isthmus.admin.v1.GetTraceResponse
-	91,  // 91: isthmus.admin.v1.Mesh.Tap:output_type -> isthmus.admin.v1.TapResponse
-	92,  // 92: isthmus.admin.v1.Mesh.Query:output_type -> isthmus.admin.v1.QueryResponse
-	93,  // 93: isthmus.admin.v1.Mesh.ListMetrics:output_type -> isthmus.admin.v1.ListMetricsResponse
-	94,  // 94: isthmus.admin.v1.Mesh.Events:output_type -> isthmus.admin.v1.Event
-	95,  // 95: isthmus.admin.v1.Mesh.Check:output_type -> isthmus.admin.v1.CheckResponse
-	96,  // 96: isthmus.admin.v1.Mesh.Past:output_type -> isthmus.admin.v1.PastResponse
-	97,  // 97: isthmus.admin.v1.Mesh.Compare:output_type -> isthmus.admin.v1.CompareResponse
-	98,  // 98: isthmus.admin.v1.Mesh.RegisterWorkload:output_type -> isthmus.admin.v1.RegisterWorkloadResponse
-	99,  // 99: isthmus.admin.v1.Mesh.DeregisterWorkload:output_type -> isthmus.admin.v1.DeregisterWorkloadResponse
-	100, // 100: isthmus.admin.v1.Trust.TrustStatus:output_type -> isthmus.admin.v1.TrustStatusResponse
-	101, // 101: isthmus.admin.v1.Trust.VerifyTrust:output_type -> isthmus.admin.v1.VerifyTrustResponse
-	102, // 102: isthmus.admin.v1.Trust.RotateRoot:output_type -> isthmus.admin.v1.RotateRootResponse
-	103, // 103: isthmus.admin.v1.Trust.ResumeRotation:output_type -> isthmus.admin.v1.ResumeRotationResponse
-	104, // 104: isthmus.admin.v1.Trust.AbortRotation:output_type -> isthmus.admin.v1.AbortRotationResponse
-	105, // 105: isthmus.admin.v1.Trust.Audit:output_type -> isthmus.admin.v1.AuditResponse
-	106, // 106: isthmus.admin.v1.Trust.BackupAuthority:output_type -> isthmus.admin.v1.BackupAuthorityResponse
-	107, // 107: isthmus.admin.v1.Trust.RenewRecovery:output_type -> isthmus.admin.v1.RenewRecoveryResponse
-	108, // 108: isthmus.admin.v1.Trust.RestoreAuthority:output_type -> isthmus.admin.v1.RestoreAuthorityResponse
-	109, // 109: isthmus.admin.v1.Trust.TrustBundle:output_type -> isthmus.admin.v1.TrustBundleResponse
-	110, // 110: isthmus.admin.v1.Trust.MakeLink:output_type -> isthmus.admin.v1.Link
-	111, // 111: isthmus.admin.v1.Trust.ListLinks:output_type -> isthmus.admin.v1.ListLinksResponse
-	110, // 112: isthmus.admin.v1.Trust.AcceptLink:output_type -> isthmus.admin.v1.Link
-	110, // 113: isthmus.admin.v1.Trust.RemoveLink:output_type -> isthmus.admin.v1.Link
-	110, // 114: isthmus.admin.v1.Trust.ServeBundle:output_type -> isthmus.admin.v1.Link
-	112, // 115: isthmus.admin.v1.Secrets.CreateSecret:output_type -> isthmus.admin.v1.Secret
-	113, // 116: isthmus.admin.v1.Secrets.ListSecrets:output_type -> isthmus.admin.v1.ListSecretsResponse
-	114, // 117: isthmus.admin.v1.Secrets.DeleteSecret:output_type -> isthmus.admin.v1.DeleteSecretResponse
-	115, // 118: isthmus.admin.v1.Program.LogLevels:output_type -> isthmus.admin.v1.LogLevelsResponse
-	116, // 119: isthmus.admin.v1.Observers.IssueCredential:output_type -> isthmus.admin.v1.IssueCredentialResponse
-	117, // 120: isthmus.admin.v1.Observers.ListCredentials:output_type -> isthmus.admin.v1.ListCredentialsResponse
-	118, // 121: isthmus.admin.v1.Observers.RevokeCredential:output_type -> isthmus.admin.v1.RevokeCredentialResponse
-	61,  // [61:122] is the sub-list for method output_type
-	0,   // [0:61] is the sub-list for method input_type
+	23,  // 23: isthmus.admin.v1.Mesh.PreviewRoute:input_type -> isthmus.admin.v1.PreviewRouteRequest
+	24,  // 24: isthmus.admin.v1.Mesh.Authorize:input_type -> isthmus.admin.v1.AuthorizeRequest
+	25,  // 25: isthmus.admin.v1.Mesh.Forecast:input_type -> isthmus.admin.v1.ForecastRequest
+	26,  // 26: isthmus.admin.v1.Mesh.ListShares:input_type -> isthmus.admin.v1.ListSharesRequest
+	27,  // 27: isthmus.admin.v1.Mesh.Stat:input_type -> isthmus.admin.v1.StatRequest
+	28,  // 28: isthmus.admin.v1.Mesh.Edges:input_type -> isthmus.admin.v1.EdgesRequest
+	29,  // 29: isthmus.admin.v1.Mesh.ListTraces:input_type -> isthmus.admin.v1.ListTracesRequest
+	30,  // 30: isthmus.admin.v1.Mesh.GetTrace:input_type -> isthmus.admin.v1.GetTraceRequest
+	31,  // 31: isthmus.admin.v1.Mesh.Tap:input_type -> isthmus.admin.v1.TapRequest
+	32,  // 32: isthmus.admin.v1.Mesh.Query:input_type -> isthmus.admin.v1.QueryRequest
+	33,  // 33: isthmus.admin.v1.Mesh.ListMetrics:input_type -> isthmus.admin.v1.ListMetricsRequest
+	34,  // 34: isthmus.admin.v1.Mesh.Events:input_type -> isthmus.admin.v1.EventsRequest
+	35,  // 35: isthmus.admin.v1.Mesh.Check:input_type -> isthmus.admin.v1.CheckRequest
+	36,  // 36: isthmus.admin.v1.Mesh.Past:input_type -> isthmus.admin.v1.PastRequest
+	37,  // 37: isthmus.admin.v1.Mesh.Compare:input_type -> isthmus.admin.v1.CompareRequest
+	38,  // 38: isthmus.admin.v1.Mesh.RegisterWorkload:input_type -> isthmus.admin.v1.RegisterWorkloadRequest
+	39,  // 39: isthmus.admin.v1.Mesh.DeregisterWorkload:input_type -> isthmus.admin.v1.DeregisterWorkloadRequest
+	40,  // 40: isthmus.admin.v1.Trust.TrustStatus:input_type -> isthmus.admin.v1.TrustStatusRequest
+	41,  // 41: isthmus.admin.v1.Trust.VerifyTrust:input_type -> isthmus.admin.v1.VerifyTrustRequest
+	42,  // 42: isthmus.admin.v1.Trust.RotateRoot:input_type -> isthmus.admin.v1.RotateRootRequest
+	43,  // 43: isthmus.admin.v1.Trust.ResumeRotation:input_type -> isthmus.admin.v1.ResumeRotationRequest
+	44,  // 44: isthmus.admin.v1.Trust.AbortRotation:input_type -> isthmus.admin.v1.AbortRotationRequest
+	45,  // 45: isthmus.admin.v1.Trust.Audit:input_type -> isthmus.admin.v1.AuditRequest
+	46,  // 46: isthmus.admin.v1.Trust.BackupAuthority:input_type -> isthmus.admin.v1.BackupAuthorityRequest
+	47,  // 47: isthmus.admin.v1.Trust.RenewRecovery:input_type -> isthmus.admin.v1.RenewRecoveryRequest
+	48,  // 48: isthmus.admin.v1.Trust.RestoreAuthority:input_type -> isthmus.admin.v1.RestoreAuthorityRequest
+	49,  // 49: isthmus.admin.v1.Trust.TrustBundle:input_type -> isthmus.admin.v1.TrustBundleRequest
+	50,  // 50: isthmus.admin.v1.Trust.MakeLink:input_type -> isthmus.admin.v1.MakeLinkRequest
+	51,  // 51: isthmus.admin.v1.Trust.ListLinks:input_type -> isthmus.admin.v1.ListLinksRequest
+	52,  // 52: isthmus.admin.v1.Trust.AcceptLink:input_type -> isthmus.admin.v1.AcceptLinkRequest
+	53,  // 53: isthmus.admin.v1.Trust.RemoveLink:input_type -> isthmus.admin.v1.RemoveLinkRequest
+	54,  // 54: isthmus.admin.v1.Trust.ServeBundle:input_type -> isthmus.admin.v1.ServeBundleRequest
+	55,  // 55: isthmus.admin.v1.Secrets.CreateSecret:input_type -> isthmus.admin.v1.CreateSecretRequest
+	56,  // 56: isthmus.admin.v1.Secrets.ListSecrets:input_type -> isthmus.admin.v1.ListSecretsRequest
+	57,  // 57: isthmus.admin.v1.Secrets.DeleteSecret:input_type -> isthmus.admin.v1.DeleteSecretRequest
+	58,  // 58: isthmus.admin.v1.Program.LogLevels:input_type -> isthmus.admin.v1.LogLevelsRequest
+	59,  // 59: isthmus.admin.v1.Observers.IssueCredential:input_type -> isthmus.admin.v1.IssueCredentialRequest
+	60,  // 60: isthmus.admin.v1.Observers.ListCredentials:input_type -> isthmus.admin.v1.ListCredentialsRequest
+	61,  // 61: isthmus.admin.v1.Observers.RevokeCredential:input_type -> isthmus.admin.v1.RevokeCredentialRequest
+	62,  // 62: isthmus.admin.v1.Config.Apply:output_type -> isthmus.admin.v1.ApplyResponse
+	63,  // 63: isthmus.admin.v1.Config.Get:output_type -> isthmus.admin.v1.GetResponse
+	64,  // 64: isthmus.admin.v1.Config.Watch:output_type -> isthmus.admin.v1.WatchEvent
+	65,  // 65: isthmus.admin.v1.Config.History:output_type -> isthmus.admin.v1.HistoryResponse
+	66,  // 66: isthmus.admin.v1.Config.Delete:output_type -> isthmus.admin.v1.DeleteResponse
+	67,  // 67: isthmus.admin.v1.Config.Analyze:output_type -> isthmus.admin.v1.AnalyzeResponse
+	68,  // 68: isthmus.admin.v1.Federation.Status:output_type -> isthmus.admin.v1.StatusResponse
+	69,  // 69: isthmus.admin.v1.Federation.Init:output_type -> isthmus.admin.v1.InitResponse
+	70,  // 70: isthmus.admin.v1.Federation.CreateToken:output_type -> isthmus.admin.v1.CreateTokenResponse
+	71,  // 71: isthmus.admin.v1.Federation.ListTokens:output_type -> isthmus.admin.v1.ListTokensResponse
+	72,  // 72: isthmus.admin.v1.Federation.RevokeToken:output_type -> isthmus.admin.v1.RevokeTokenResponse
+	73,  // 73: isthmus.admin.v1.Federation.Join:output_type -> isthmus.admin.v1.JoinResponse
+	74,  // 74: isthmus.admin.v1.Federation.Leave:output_type -> isthmus.admin.v1.LeaveResponse
+	75,  // 75: isthmus.admin.v1.Federation.ListClusters:output_type -> isthmus.admin.v1.ListClustersResponse
+	76,  // 76: isthmus.admin.v1.Federation.EvictCluster:output_type -> isthmus.admin.v1.EvictClusterResponse
+	77,  // 77: isthmus.admin.v1.Federation.BlockCluster:output_type -> isthmus.admin.v1.BlockClusterResponse
+	78,  // 78: isthmus.admin.v1.Federation.GrantNamespaces:output_type -> isthmus.admin.v1.GrantNamespacesResponse
+	79,  // 79: isthmus.admin.v1.Mesh.ListServices:output_type -> isthmus.admin.v1.ListServicesResponse
+	80,  // 80: isthmus.admin.v1.Mesh.ListRoutes:output_type -> isthmus.admin.v1.ListRoutesResponse
+	81,  // 81: isthmus.admin.v1.Mesh.ExportService:output_type -> isthmus.admin.v1.ExportServiceResponse
+	82,  // 82: isthmus.admin.v1.Mesh.ProxyStatus:output_type -> isthmus.admin.v1.ProxyStatusResponse
+	83,  // 83: isthmus.admin.v1.Mesh.InspectProxy:output_type -> isthmus.admin.v1.InspectProxyPart
+	84,  // 84: isthmus.admin.v1.Mesh.Explain:output_type -> isthmus.admin.v1.ExplainResponse
+	85,  // 85: isthmus.admin.v1.Mesh.PreviewRoute:output_type -> isthmus.admin.v1.PreviewRouteResponse
+	86,  // 86: isthmus.admin.v1.Mesh.Authorize:output_type -> isthmus.admin.v1.AuthorizeResponse
+	87,  // 87: isthmus.admin.v1.Mesh.Forecast:output_type -> isthmus.admin.v1.ForecastResponse
+	88,  // 88: isthmus.admin.v1.Mesh.ListShares:output_type -> isthmus.admin.v1.ListSharesResponse
+	89,  // 89: isthmus.admin.v1.Mesh.Stat:output_type -> isthmus.admin.v1.StatResponse
+	90,  // 90: isthmus.admin.v1.Mesh.Edges:output_type -> isthmus.admin.v1.EdgesResponse
+	91,  // 91: isthmus.admin.v1.Mesh.ListTraces:output_type -> isthmus.admin.v1.ListTracesResponse
+	92,  // 92: isthmus.admin.v1.Mesh.GetTrace:output_type -> isthmus.admin.v1.GetTraceResponse
+	93,  // 93: isthmus.admin.v1.Mesh.Tap:output_type -> isthmus.admin.v1.TapResponse
+	94,  // 94: isthmus.admin.v1.Mesh.Query:output_type -> isthmus.admin.v1.QueryResponse
+	95,  // 95: isthmus.admin.v1.Mesh.ListMetrics:output_type -> isthmus.admin.v1.ListMetricsResponse
+	96,  // 96: isthmus.admin.v1.Mesh.Events:output_type -> isthmus.admin.v1.Event
+	97,  // 97: isthmus.admin.v1.Mesh.Check:output_type -> isthmus.admin.v1.CheckResponse
+	98,  // 98: isthmus.admin.v1.Mesh.Past:output_type -> isthmus.admin.v1.PastResponse
+	99,  // 99: isthmus.admin.v1.Mesh.Compare:output_type -> isthmus.admin.v1.CompareResponse
+	100, // 100: isthmus.admin.v1.Mesh.RegisterWorkload:output_type -> isthmus.admin.v1.RegisterWorkloadResponse
+	101, // 101: isthmus.admin.v1.Mesh.DeregisterWorkload:output_type -> isthmus.admin.v1.DeregisterWorkloadResponse
+	102, // 102: isthmus.admin.v1.Trust.TrustStatus:output_type -> isthmus.admin.v1.TrustStatusResponse
+	103, // 103: isthmus.admin.v1.Trust.VerifyTrust:output_type -> isthmus.admin.v1.VerifyTrustResponse
+	104, // 104: isthmus.admin.v1.Trust.RotateRoot:output_type -> isthmus.admin.v1.RotateRootResponse
+	105, // 105: isthmus.admin.v1.Trust.ResumeRotation:output_type -> isthmus.admin.v1.ResumeRotationResponse
+	106, // 106: isthmus.admin.v1.Trust.AbortRotation:output_type -> isthmus.admin.v1.AbortRotationResponse
+	107, // 107: isthmus.admin.v1.Trust.Audit:output_type -> isthmus.admin.v1.AuditResponse
+	108, // 108: isthmus.admin.v1.Trust.BackupAuthority:output_type -> isthmus.admin.v1.BackupAuthorityResponse
+	109, // 109: isthmus.admin.v1.Trust.RenewRecovery:output_type -> isthmus.admin.v1.RenewRecoveryResponse
+	110, // 110: isthmus.admin.v1.Trust.RestoreAuthority:output_type -> isthmus.admin.v1.RestoreAuthorityResponse
+	111, // 111: isthmus.admin.v1.Trust.TrustBundle:output_type -> isthmus.admin.v1.TrustBundleResponse
+	112, // 112: isthmus.admin.v1.Trust.MakeLink:output_type -> isthmus.admin.v1.Link
+	113, // 113: isthmus.admin.v1.Trust.ListLinks:output_type -> isthmus.admin.v1.ListLinksResponse
+	112, // 114: isthmus.admin.v1.Trust.AcceptLink:output_type -> isthmus.admin.v1.Link
+	112, // 115: isthmus.admin.v1.Trust.RemoveLink:output_type -> isthmus.admin.v1.Link
+	112, // 116: isthmus.admin.v1.Trust.ServeBundle:output_type -> isthmus.admin.v1.Link
+	114, // 117: isthmus.admin.v1.Secrets.CreateSecret:output_type -> isthmus.admin.v1.Secret
+	115, // 118: isthmus.admin.v1.Secrets.ListSecrets:output_type -> isthmus.admin.v1.ListSecretsResponse
+	116, // 119: isthmus.admin.v1.Secrets.DeleteSecret:output_type -> isthmus.admin.v1.DeleteSecretResponse
+	117, // 120: isthmus.admin.v1.Program.LogLevels:output_type -> isthmus.admin.v1.LogLevelsResponse
+	118, // 121: isthmus.admin.v1.Observers.IssueCredential:output_type -> isthmus.admin.v1.IssueCredentialResponse
+	119, // 122: isthmus.admin.v1.Observers.ListCredentials:output_type -> isthmus.admin.v1.ListCredentialsResponse
+	120, // 123: isthmus.admin.v1.Observers.RevokeCredential:output_type -> isthmus.admin.v1.RevokeCredentialResponse
+	62,  // [62:124] is the sub-list for method output_type
+	0,   // [0:62] is the sub-list for method input_type
 	0,   // [0:0] is the sub-list for extension type_name
 	0,   // [0:0] is the sub-list for extension extendee
 	0,   // [0:0] is the sub-list for field type_name
@@ -360,6 +365,7 @@ func file_api_rpc_adminrpc_admin_proto_init() {
 	if File_api_rpc_adminrpc_admin_proto != nil {
 		return
 	}
+	file_api_rpc_adminrpc_preview_proto_init()
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{

@@ -812,6 +812,7 @@ const (
 	Mesh_ProxyStatus_FullMethodName        = "/isthmus.admin.v1.Mesh/ProxyStatus"
 	Mesh_InspectProxy_FullMethodName       = "/isthmus.admin.v1.Mesh/InspectProxy"
 	Mesh_Explain_FullMethodName            = "/isthmus.admin.v1.Mesh/Explain"
+	Mesh_PreviewRoute_FullMethodName       = "/isthmus.admin.v1.Mesh/PreviewRoute"
 	Mesh_Authorize_FullMethodName          = "/isthmus.admin.v1.Mesh/Authorize"
 	Mesh_Forecast_FullMethodName           = "/isthmus.admin.v1.Mesh/Forecast"
 	Mesh_ListShares_FullMethodName         = "/isthmus.admin.v1.Mesh/ListShares"
@@ -842,6 +843,7 @@ type MeshClient interface {
 	ProxyStatus(ctx context.Context, in *adminpb.ProxyStatusRequest, opts ...grpc.CallOption) (*adminpb.ProxyStatusResponse, error)
 	InspectProxy(ctx context.Context, in *adminpb.InspectProxyRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[adminpb.InspectProxyPart], error)
 	Explain(ctx context.Context, in *adminpb.ExplainRequest, opts ...grpc.CallOption) (*adminpb.ExplainResponse, error)
+	PreviewRoute(ctx context.Context, in *PreviewRouteRequest, opts ...grpc.CallOption) (*PreviewRouteResponse, error)
 	Authorize(ctx context.Context, in *adminpb.AuthorizeRequest, opts ...grpc.CallOption) (*adminpb.AuthorizeResponse, error)
 	Forecast(ctx context.Context, in *adminpb.ForecastRequest, opts ...grpc.CallOption) (*adminpb.ForecastResponse, error)
 	ListShares(ctx context.Context, in *adminpb.ListSharesRequest, opts ...grpc.CallOption) (*adminpb.ListSharesResponse, error)
@@ -931,6 +933,16 @@ func (c *meshClient) Explain(ctx context.Context, in *adminpb.ExplainRequest, op
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
 	out := new(adminpb.ExplainResponse)
 	err := c.cc.Invoke(ctx, Mesh_Explain_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *meshClient) PreviewRoute(ctx context.Context, in *PreviewRouteRequest, opts ...grpc.CallOption) (*PreviewRouteResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(PreviewRouteResponse)
+	err := c.cc.Invoke(ctx, Mesh_PreviewRoute_FullMethodName, in, out, cOpts...)
 	if err != nil {
 		return nil, err
 	}
@@ -1136,6 +1148,7 @@ type MeshServer interface {
 	ProxyStatus(context.Context, *adminpb.ProxyStatusRequest) (*adminpb.ProxyStatusResponse, error)
 	InspectProxy(*adminpb.InspectProxyRequest, grpc.ServerStreamingServer[adminpb.InspectProxyPart]) error
 	Explain(context.Context, *adminpb.ExplainRequest) (*adminpb.ExplainResponse, error)
+	PreviewRoute(context.Context, *PreviewRouteRequest) (*PreviewRouteResponse, error)
 	Authorize(context.Context, *adminpb.AuthorizeRequest) (*adminpb.AuthorizeResponse, error)
 	Forecast(context.Context, *adminpb.ForecastRequest) (*adminpb.ForecastResponse, error)
 	ListShares(context.Context, *adminpb.ListSharesRequest) (*adminpb.ListSharesResponse, error)
@@ -1179,6 +1192,9 @@ func (UnimplementedMeshServer) InspectProxy(*adminpb.InspectProxyRequest, grpc.S
 }
 func (UnimplementedMeshServer) Explain(context.Context, *adminpb.ExplainRequest) (*adminpb.ExplainResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method Explain not implemented")
+}
+func (UnimplementedMeshServer) PreviewRoute(context.Context, *PreviewRouteRequest) (*PreviewRouteResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method PreviewRoute not implemented")
 }
 func (UnimplementedMeshServer) Authorize(context.Context, *adminpb.AuthorizeRequest) (*adminpb.AuthorizeResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method Authorize not implemented")
@@ -1346,6 +1362,24 @@ func _Mesh_Explain_Handler(srv interface{}, ctx context.Context, dec func(interf
 	}
 	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
 		return srv.(MeshServer).Explain(ctx, req.(*adminpb.ExplainRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _Mesh_PreviewRoute_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(PreviewRouteRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(MeshServer).PreviewRoute(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: Mesh_PreviewRoute_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(MeshServer).PreviewRoute(ctx, req.(*PreviewRouteRequest))
 	}
 	return interceptor(ctx, in, info, handler)
 }
@@ -1643,6 +1677,10 @@ var Mesh_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "Explain",
 			Handler:    _Mesh_Explain_Handler,
+		},
+		{
+			MethodName: "PreviewRoute",
+			Handler:    _Mesh_PreviewRoute_Handler,
 		},
 		{
 			MethodName: "Authorize",

@@ -630,6 +630,7 @@ type WorkloadSummary struct {
 	Zone           string                 `protobuf:"bytes,10,opt,name=zone,proto3" json:"zone,omitempty"`
 	Services       []string               `protobuf:"bytes,11,rep,name=services,proto3" json:"services,omitempty"`
 	Findings       uint32                 `protobuf:"varint,12,opt,name=findings,proto3" json:"findings,omitempty"`
+	App            string                 `protobuf:"bytes,13,opt,name=app,proto3" json:"app,omitempty"` // its canonical service, usually the label "app"
 	unknownFields  protoimpl.UnknownFields
 	sizeCache      protoimpl.SizeCache
 }
@@ -746,6 +747,13 @@ func (x *WorkloadSummary) GetFindings() uint32 {
 		return x.Findings
 	}
 	return 0
+}
+
+func (x *WorkloadSummary) GetApp() string {
+	if x != nil {
+		return x.App
+	}
+	return ""
 }
 
 type ListGatewayObjectsRequest struct {
@@ -1277,7 +1285,7 @@ const file_api_rpc_adminrpc_inspect_proto_rawDesc = "" +
 	"\x04text\x18\x03 \x01(\tR\x04text\"\x16\n" +
 	"\x14ListWorkloadsRequest\"P\n" +
 	"\x15ListWorkloadsResponse\x127\n" +
-	"\x05items\x18\x01 \x03(\v2!.isthmus.admin.v1.WorkloadSummaryR\x05items\"\xcc\x02\n" +
+	"\x05items\x18\x01 \x03(\v2!.isthmus.admin.v1.WorkloadSummaryR\x05items\"\xde\x02\n" +
 	"\x0fWorkloadSummary\x12\x1c\n" +
 	"\tnamespace\x18\x01 \x01(\tR\tnamespace\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x1a\n" +
@@ -1291,7 +1299,8 @@ const file_api_rpc_adminrpc_inspect_proto_rawDesc = "" +
 	"\x04zone\x18\n" +
 	" \x01(\tR\x04zone\x12\x1a\n" +
 	"\bservices\x18\v \x03(\tR\bservices\x12\x1a\n" +
-	"\bfindings\x18\f \x01(\rR\bfindings\"\x1b\n" +
+	"\bfindings\x18\f \x01(\rR\bfindings\x12\x10\n" +
+	"\x03app\x18\r \x01(\tR\x03app\"\x1b\n" +
 	"\x19ListGatewayObjectsRequest\"T\n" +
 	"\x1aListGatewayObjectsResponse\x126\n" +
 	"\x05items\x18\x01 \x03(\v2 .isthmus.admin.v1.GatewaySummaryR\x05items\"\xef\x01\n" +

@@ -22,12 +22,15 @@ const (
 )
 
 type ListClientsRequest struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Namespace     string                 `protobuf:"bytes,1,opt,name=namespace,proto3" json:"namespace,omitempty"`
-	Name          string                 `protobuf:"bytes,2,opt,name=name,proto3" json:"name,omitempty"`
-	WindowMs      int64                  `protobuf:"varint,3,opt,name=window_ms,json=windowMs,proto3" json:"window_ms,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	state     protoimpl.MessageState `protogen:"open.v1"`
+	Namespace string                 `protobuf:"bytes,1,opt,name=namespace,proto3" json:"namespace,omitempty"`
+	Name      string                 `protobuf:"bytes,2,opt,name=name,proto3" json:"name,omitempty"`
+	WindowMs  int64                  `protobuf:"varint,3,opt,name=window_ms,json=windowMs,proto3" json:"window_ms,omitempty"`
+	// If set, the server reports its own workloads in these namespaces instead, with their clients. Release 0.8.0 ignores it.
+	ServerNamespaces []string `protobuf:"bytes,4,rep,name=server_namespaces,json=serverNamespaces,proto3" json:"server_namespaces,omitempty"`
+	ServerLabels     []string `protobuf:"bytes,5,rep,name=server_labels,json=serverLabels,proto3" json:"server_labels,omitempty"` // the keys of the labels to report
+	unknownFields    protoimpl.UnknownFields
+	sizeCache        protoimpl.SizeCache
 }
 
 func (x *ListClientsRequest) Reset() {
@@ -81,6 +84,20 @@ func (x *ListClientsRequest) GetWindowMs() int64 {
 	return 0
 }
 
+func (x *ListClientsRequest) GetServerNamespaces() []string {
+	if x != nil {
+		return x.ServerNamespaces
+	}
+	return nil
+}
+
+func (x *ListClientsRequest) GetServerLabels() []string {
+	if x != nil {
+		return x.ServerLabels
+	}
+	return nil
+}
+
 type ListClientsResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// No ObserverGrant lets the caller see identities. The other fields are then empty.
@@ -89,7 +106,8 @@ type ListClientsResponse struct {
 	// The period that the metrics cover.
 	SpanMs int64 `protobuf:"varint,3,opt,name=span_ms,json=spanMs,proto3" json:"span_ms,omitempty"`
 	// Some clients are missing, because a limit was reached.
-	Partial       bool `protobuf:"varint,4,opt,name=partial,proto3" json:"partial,omitempty"`
+	Partial       bool     `protobuf:"varint,4,opt,name=partial,proto3" json:"partial,omitempty"`
+	Servers       *Servers `protobuf:"bytes,5,opt,name=servers,proto3" json:"servers,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -152,6 +170,212 @@ func (x *ListClientsResponse) GetPartial() bool {
 	return false
 }
 
+func (x *ListClientsResponse) GetServers() *Servers {
+	if x != nil {
+		return x.Servers
+	}
+	return nil
+}
+
+type Servers struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Namespaces    []string               `protobuf:"bytes,1,rep,name=namespaces,proto3" json:"namespaces,omitempty"` // those of the request that an ObserverGrant shows
+	Items         []*Server              `protobuf:"bytes,2,rep,name=items,proto3" json:"items,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Servers) Reset() {
+	*x = Servers{}
+	mi := &file_api_rpc_peerrpc_clients_proto_msgTypes[2]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Servers) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Servers) ProtoMessage() {}
+
+func (x *Servers) ProtoReflect() protoreflect.Message {
+	mi := &file_api_rpc_peerrpc_clients_proto_msgTypes[2]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Servers.ProtoReflect.Descriptor instead.
+func (*Servers) Descriptor() ([]byte, []int) {
+	return file_api_rpc_peerrpc_clients_proto_rawDescGZIP(), []int{2}
+}
+
+func (x *Servers) GetNamespaces() []string {
+	if x != nil {
+		return x.Namespaces
+	}
+	return nil
+}
+
+func (x *Servers) GetItems() []*Server {
+	if x != nil {
+		return x.Items
+	}
+	return nil
+}
+
+// Server stands for the instances of a workload that have the same labels.
+type Server struct {
+	state     protoimpl.MessageState `protogen:"open.v1"`
+	Namespace string                 `protobuf:"bytes,1,opt,name=namespace,proto3" json:"namespace,omitempty"`
+	Workload  string                 `protobuf:"bytes,2,opt,name=workload,proto3" json:"workload,omitempty"`
+	Labels    map[string]string      `protobuf:"bytes,3,rep,name=labels,proto3" json:"labels,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
+	// "KIND NAMESPACE/NAME" of its enforced ALLOW policies, and of the PeerAuthentications in effect.
+	Policies      []string        `protobuf:"bytes,4,rep,name=policies,proto3" json:"policies,omitempty"`
+	Clients       []*ServedClient `protobuf:"bytes,5,rep,name=clients,proto3" json:"clients,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Server) Reset() {
+	*x = Server{}
+	mi := &file_api_rpc_peerrpc_clients_proto_msgTypes[3]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Server) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Server) ProtoMessage() {}
+
+func (x *Server) ProtoReflect() protoreflect.Message {
+	mi := &file_api_rpc_peerrpc_clients_proto_msgTypes[3]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Server.ProtoReflect.Descriptor instead.
+func (*Server) Descriptor() ([]byte, []int) {
+	return file_api_rpc_peerrpc_clients_proto_rawDescGZIP(), []int{3}
+}
+
+func (x *Server) GetNamespace() string {
+	if x != nil {
+		return x.Namespace
+	}
+	return ""
+}
+
+func (x *Server) GetWorkload() string {
+	if x != nil {
+		return x.Workload
+	}
+	return ""
+}
+
+func (x *Server) GetLabels() map[string]string {
+	if x != nil {
+		return x.Labels
+	}
+	return nil
+}
+
+func (x *Server) GetPolicies() []string {
+	if x != nil {
+		return x.Policies
+	}
+	return nil
+}
+
+func (x *Server) GetClients() []*ServedClient {
+	if x != nil {
+		return x.Clients
+	}
+	return nil
+}
+
+type ServedClient struct {
+	state     protoimpl.MessageState `protogen:"open.v1"`
+	Principal string                 `protobuf:"bytes,1,opt,name=principal,proto3" json:"principal,omitempty"` // empty: plaintext
+	Served    uint64                 `protobuf:"varint,2,opt,name=served,proto3" json:"served,omitempty"`
+	// The workload's ports that the client may have used.
+	HttpPorts     []uint32 `protobuf:"varint,3,rep,packed,name=http_ports,json=httpPorts,proto3" json:"http_ports,omitempty"`
+	TcpPorts      []uint32 `protobuf:"varint,4,rep,packed,name=tcp_ports,json=tcpPorts,proto3" json:"tcp_ports,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ServedClient) Reset() {
+	*x = ServedClient{}
+	mi := &file_api_rpc_peerrpc_clients_proto_msgTypes[4]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ServedClient) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ServedClient) ProtoMessage() {}
+
+func (x *ServedClient) ProtoReflect() protoreflect.Message {
+	mi := &file_api_rpc_peerrpc_clients_proto_msgTypes[4]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ServedClient.ProtoReflect.Descriptor instead.
+func (*ServedClient) Descriptor() ([]byte, []int) {
+	return file_api_rpc_peerrpc_clients_proto_rawDescGZIP(), []int{4}
+}
+
+func (x *ServedClient) GetPrincipal() string {
+	if x != nil {
+		return x.Principal
+	}
+	return ""
+}
+
+func (x *ServedClient) GetServed() uint64 {
+	if x != nil {
+		return x.Served
+	}
+	return 0
+}
+
+func (x *ServedClient) GetHttpPorts() []uint32 {
+	if x != nil {
+		return x.HttpPorts
+	}
+	return nil
+}
+
+func (x *ServedClient) GetTcpPorts() []uint32 {
+	if x != nil {
+		return x.TcpPorts
+	}
+	return nil
+}
+
 // ServiceClient has no trust domain, so a member can report only its own workloads.
 type ServiceClient struct {
 	state          protoimpl.MessageState `protogen:"open.v1"`
@@ -166,7 +390,7 @@ type ServiceClient struct {
 
 func (x *ServiceClient) Reset() {
 	*x = ServiceClient{}
-	mi := &file_api_rpc_peerrpc_clients_proto_msgTypes[2]
+	mi := &file_api_rpc_peerrpc_clients_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -178,7 +402,7 @@ func (x *ServiceClient) String() string {
 func (*ServiceClient) ProtoMessage() {}
 
 func (x *ServiceClient) ProtoReflect() protoreflect.Message {
-	mi := &file_api_rpc_peerrpc_clients_proto_msgTypes[2]
+	mi := &file_api_rpc_peerrpc_clients_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -191,7 +415,7 @@ func (x *ServiceClient) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ServiceClient.ProtoReflect.Descriptor instead.
 func (*ServiceClient) Descriptor() ([]byte, []int) {
-	return file_api_rpc_peerrpc_clients_proto_rawDescGZIP(), []int{2}
+	return file_api_rpc_peerrpc_clients_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *ServiceClient) GetNamespace() string {
@@ -233,16 +457,39 @@ var File_api_rpc_peerrpc_clients_proto protoreflect.FileDescriptor
 
 const file_api_rpc_peerrpc_clients_proto_rawDesc = "" +
 	"\n" +
-	"\x1dapi/rpc/peerrpc/clients.proto\x12\x14isthmus.catalogue.v1\"c\n" +
+	"\x1dapi/rpc/peerrpc/clients.proto\x12\x14isthmus.catalogue.v1\"\xb5\x01\n" +
 	"\x12ListClientsRequest\x12\x1c\n" +
 	"\tnamespace\x18\x01 \x01(\tR\tnamespace\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x1b\n" +
-	"\twindow_ms\x18\x03 \x01(\x03R\bwindowMs\"\x9f\x01\n" +
+	"\twindow_ms\x18\x03 \x01(\x03R\bwindowMs\x12+\n" +
+	"\x11server_namespaces\x18\x04 \x03(\tR\x10serverNamespaces\x12#\n" +
+	"\rserver_labels\x18\x05 \x03(\tR\fserverLabels\"\xd8\x01\n" +
 	"\x13ListClientsResponse\x12\x16\n" +
 	"\x06hidden\x18\x01 \x01(\bR\x06hidden\x12=\n" +
 	"\aclients\x18\x02 \x03(\v2#.isthmus.catalogue.v1.ServiceClientR\aclients\x12\x17\n" +
 	"\aspan_ms\x18\x03 \x01(\x03R\x06spanMs\x12\x18\n" +
-	"\apartial\x18\x04 \x01(\bR\apartial\"\xa3\x01\n" +
+	"\apartial\x18\x04 \x01(\bR\apartial\x127\n" +
+	"\aservers\x18\x05 \x01(\v2\x1d.isthmus.catalogue.v1.ServersR\aservers\"]\n" +
+	"\aServers\x12\x1e\n" +
+	"\n" +
+	"namespaces\x18\x01 \x03(\tR\n" +
+	"namespaces\x122\n" +
+	"\x05items\x18\x02 \x03(\v2\x1c.isthmus.catalogue.v1.ServerR\x05items\"\x99\x02\n" +
+	"\x06Server\x12\x1c\n" +
+	"\tnamespace\x18\x01 \x01(\tR\tnamespace\x12\x1a\n" +
+	"\bworkload\x18\x02 \x01(\tR\bworkload\x12@\n" +
+	"\x06labels\x18\x03 \x03(\v2(.isthmus.catalogue.v1.Server.LabelsEntryR\x06labels\x12\x1a\n" +
+	"\bpolicies\x18\x04 \x03(\tR\bpolicies\x12<\n" +
+	"\aclients\x18\x05 \x03(\v2\".isthmus.catalogue.v1.ServedClientR\aclients\x1a9\n" +
+	"\vLabelsEntry\x12\x10\n" +
+	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\x80\x01\n" +
+	"\fServedClient\x12\x1c\n" +
+	"\tprincipal\x18\x01 \x01(\tR\tprincipal\x12\x16\n" +
+	"\x06served\x18\x02 \x01(\x04R\x06served\x12\x1d\n" +
+	"\n" +
+	"http_ports\x18\x03 \x03(\rR\thttpPorts\x12\x1b\n" +
+	"\ttcp_ports\x18\x04 \x03(\rR\btcpPorts\"\xa3\x01\n" +
 	"\rServiceClient\x12\x1c\n" +
 	"\tnamespace\x18\x01 \x01(\tR\tnamespace\x12'\n" +
 	"\x0fservice_account\x18\x02 \x01(\tR\x0eserviceAccount\x12\x1b\n" +
@@ -264,21 +511,29 @@ func file_api_rpc_peerrpc_clients_proto_rawDescGZIP() []byte {
 	return file_api_rpc_peerrpc_clients_proto_rawDescData
 }
 
-var file_api_rpc_peerrpc_clients_proto_msgTypes = make([]protoimpl.MessageInfo, 3)
+var file_api_rpc_peerrpc_clients_proto_msgTypes = make([]protoimpl.MessageInfo, 7)
 var file_api_rpc_peerrpc_clients_proto_goTypes = []any{
 	(*ListClientsRequest)(nil),  // 0: isthmus.catalogue.v1.ListClientsRequest
 	(*ListClientsResponse)(nil), // 1: isthmus.catalogue.v1.ListClientsResponse
-	(*ServiceClient)(nil),       // 2: isthmus.catalogue.v1.ServiceClient
+	(*Servers)(nil),             // 2: isthmus.catalogue.v1.Servers
+	(*Server)(nil),              // 3: isthmus.catalogue.v1.Server
+	(*ServedClient)(nil),        // 4: isthmus.catalogue.v1.ServedClient
+	(*ServiceClient)(nil),       // 5: isthmus.catalogue.v1.ServiceClient
+	nil,                         // 6: isthmus.catalogue.v1.Server.LabelsEntry
 }
 var file_api_rpc_peerrpc_clients_proto_depIdxs = []int32{
-	2, // 0: isthmus.catalogue.v1.ListClientsResponse.clients:type_name -> isthmus.catalogue.v1.ServiceClient
-	0, // 1: isthmus.catalogue.v1.Clients.ListClients:input_type -> isthmus.catalogue.v1.ListClientsRequest
-	1, // 2: isthmus.catalogue.v1.Clients.ListClients:output_type -> isthmus.catalogue.v1.ListClientsResponse
-	2, // [2:3] is the sub-list for method output_type
-	1, // [1:2] is the sub-list for method input_type
-	1, // [1:1] is the sub-list for extension type_name
-	1, // [1:1] is the sub-list for extension extendee
-	0, // [0:1] is the sub-list for field type_name
+	5, // 0: isthmus.catalogue.v1.ListClientsResponse.clients:type_name -> isthmus.catalogue.v1.ServiceClient
+	2, // 1: isthmus.catalogue.v1.ListClientsResponse.servers:type_name -> isthmus.catalogue.v1.Servers
+	3, // 2: isthmus.catalogue.v1.Servers.items:type_name -> isthmus.catalogue.v1.Server
+	6, // 3: isthmus.catalogue.v1.Server.labels:type_name -> isthmus.catalogue.v1.Server.LabelsEntry
+	4, // 4: isthmus.catalogue.v1.Server.clients:type_name -> isthmus.catalogue.v1.ServedClient
+	0, // 5: isthmus.catalogue.v1.Clients.ListClients:input_type -> isthmus.catalogue.v1.ListClientsRequest
+	1, // 6: isthmus.catalogue.v1.Clients.ListClients:output_type -> isthmus.catalogue.v1.ListClientsResponse
+	6, // [6:7] is the sub-list for method output_type
+	5, // [5:6] is the sub-list for method input_type
+	5, // [5:5] is the sub-list for extension type_name
+	5, // [5:5] is the sub-list for extension extendee
+	0, // [0:5] is the sub-list for field type_name
 }
 
 func init() { file_api_rpc_peerrpc_clients_proto_init() }
@@ -292,7 +547,7 @@ func file_api_rpc_peerrpc_clients_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_api_rpc_peerrpc_clients_proto_rawDesc), len(file_api_rpc_peerrpc_clients_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   3,
+			NumMessages:   7,
 			NumExtensions: 0,
 			NumServices:   1,
 		},
