@@ -16,7 +16,7 @@ var changing = []string{
 	"admin credential create", "admin credential revoke", "observe credential", "observe credential revoke",
 	"cluster block", "cluster confirm", "cluster drain", "cluster evict", "cluster grant", "cluster init", "cluster join", "cluster leave",
 	"cluster set-gateway", "cluster token create", "cluster token revoke", "cluster unblock", "cluster undrain", "cluster ungrant",
-	"federation link", "federation link accept", "federation link remove",
+	"spiffe link", "spiffe link accept", "spiffe link remove",
 	"machine revoke", "machine token create", "machine token revoke",
 	"route set-weight", "route undo", "secret create tls", "secret delete", "service export", "service unexport",
 	"trust abort", "trust authority backup", "trust authority recovery", "trust authority restore", "trust authority transfer",

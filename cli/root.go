@@ -51,7 +51,7 @@ Select a cluster with --context (Kubernetes), --credential (a control plane on a
 --cluster (the local demo) or --admin (a control plane's Unix socket). Without these, the CLI uses
 the control plane on this machine, or else the current kubeconfig context, which a command that
 changes something names on stderr. While a demo runs, you must select a cluster.
-Examples use --context; in the demo, write --cluster instead.
+--context also selects a cluster of the running demo, unless the kubeconfig has a context of that name.
 
 Results go to stdout and everything else to stderr. The output of -o json is stable.
 
@@ -74,7 +74,7 @@ Exit codes: 0 success, 1 failure, 2 differences found, 64 usage error, 69 contro
 	}
 	announceContext(root, g)
 	groupCommands(root)
-	suggestClusterJoin(root)
+	suggestCommands(root)
 	root.InitDefaultCompletionCmd() // now, so that command.Run prepares it too
 	addCompletionExamples(root)
 	return root

@@ -174,9 +174,13 @@ func (r *report) collect(ctx context.Context, g *command.Globals) {
 // selection returns the flags that select the same control plane for another command.
 func selection(g *command.Globals) []string {
 	var flags []string
+	kubeContext := ""
+	if g.InKubernetes() {
+		kubeContext = cmp.Or(g.Kubernetes.Context, g.DefaultContext())
+	}
 	for flag, value := range map[string]string{
 		"--cluster": g.Cluster, "--admin": g.Admin, "--credential": g.Credential,
-		"--context": cmp.Or(g.Kubernetes.Context, g.DefaultContext()), "--kubeconfig": g.Kubernetes.Kubeconfig,
+		"--context": kubeContext, "--kubeconfig": g.Kubernetes.Kubeconfig,
 	} {
 		if value != "" {
 			flags = append(flags, flag+"="+value)

@@ -65,6 +65,7 @@ type Globals struct {
 	interrupted <-chan struct{} // closed by the first signal
 
 	dirByFlag      bool
+	contextIsDemo  bool          // --context has set Cluster
 	defaultContext func() string // evaluated once, at its first use
 }
 
@@ -160,7 +161,7 @@ func (g *Globals) addFlags(root *cobra.Command) {
 	flags.StringVar(&g.Dir, "dir", "", "demo directory (env ISTHMUS_DEMO_DIR; default: in the user's state directory)")
 	flags.StringVar(&g.Admin, "admin", "", "path of a control plane's admin socket (env ISTHMUS_ADMIN)")
 	flags.StringVar(&g.Credential, "credential", "", "credential file of a control plane on another machine (env ISTHMUS_CREDENTIAL)")
-	flags.StringVar(&g.Kubernetes.Context, "context", "", "kubeconfig context of the Kubernetes cluster to use (default: the current one)")
+	flags.StringVar(&g.Kubernetes.Context, "context", "", "kubeconfig context to use, or else a demo cluster (default: the current context)")
 	flags.StringVar(&g.Kubernetes.Kubeconfig, "kubeconfig", "", "kubeconfig file (default: KUBECONFIG, else ~/.kube/config)")
 	Must(root.MarkPersistentFlagFilename("kubeconfig"))
 	flags.StringVarP(&g.Namespace, "namespace", "n", "", "namespace to use")
@@ -216,6 +217,7 @@ func (g *Globals) Complete() error {
 	if g.AllNamespaces && g.Namespace != "" {
 		return exit.Usagef("-A and -n %s cannot be used together", g.Namespace)
 	}
+	g.selectDemoByContext()
 	return nil
 }
 

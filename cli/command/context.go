@@ -14,7 +14,19 @@ import (
 const firstDemoCluster = "east"
 
 // KubernetesByFlag reports whether --context or --kubeconfig selects a Kubernetes cluster.
-func (g *Globals) KubernetesByFlag() bool { return g.Kubernetes != Kubernetes{} }
+func (g *Globals) KubernetesByFlag() bool { return g.Kubernetes != Kubernetes{} && !g.contextIsDemo }
+
+// selectDemoByContext lets --context select a cluster of the running demo, if the kubeconfig has no such context.
+// g.Kubernetes keeps the name, so that a command that only acts on Kubernetes fails instead of using the current context.
+func (g *Globals) selectDemoByContext() {
+	name := g.Kubernetes.Context
+	if name == "" || g.Kubernetes.Kubeconfig+g.Cluster+g.Admin != "" || g.config.Locate == nil || g.config.KubeconfigCluster == nil {
+		return
+	}
+	if _, err := g.config.Locate(g.Dir, name); err == nil && g.config.KubeconfigCluster(g.Kubernetes) == "" {
+		g.Cluster, g.contextIsDemo = name, true
+	}
+}
 
 // DefaultContext returns the kubeconfig's current context if the command uses it because nothing else is selected, or "".
 // A control plane on this machine and a running demo take precedence, so that a command meant for them never reaches Kubernetes.
@@ -65,11 +77,17 @@ func (g *Globals) OpenKubernetes() (Tunnel, error) {
 }
 
 // AnnounceDefaultContext names the [Globals.DefaultContext] on stderr, before a command changes something.
-func (g *Globals) AnnounceDefaultContext() { g.announce(g.DefaultContext()) }
+// It also names a demo cluster that --context has selected.
+func (g *Globals) AnnounceDefaultContext() {
+	if g.contextIsDemo {
+		g.Printer.Progressf("using demo cluster %s", terminal.Clean(g.Cluster))
+	}
+	g.announce(g.DefaultContext())
+}
 
 // AnnounceCurrentContext does the same for a command that always acts on Kubernetes.
 func (g *Globals) AnnounceCurrentContext() {
-	if !g.KubernetesByFlag() && g.config.CurrentContext != nil {
+	if g.Kubernetes == (Kubernetes{}) && g.config.CurrentContext != nil {
 		g.announce(g.config.CurrentContext())
 	}
 }

@@ -18,8 +18,8 @@ func Viz(g *command.Globals, dashboard *cobra.Command) *cobra.Command {
 	show.DefValue = "browser"
 	command.Must(show.Value.Set(show.DefValue))
 
-	c := &cobra.Command{Use: "viz", Short: "Open the dashboard with the commands that Linkerd uses", Example: dashboard.Example}
-	c.AddCommand(dashboard, newVizInstall(g))
+	c := &cobra.Command{Use: "viz", Short: "Observe the mesh with the commands that Linkerd uses", Example: dashboard.Example, Hidden: true}
+	c.AddCommand(dashboard, newVizInstall(g), newStat(g), newTop(g), newTap(g), newEdges(g))
 	return c
 }
 

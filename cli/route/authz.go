@@ -15,8 +15,8 @@ import (
 )
 
 func newAuthz(g *command.Globals) *cobra.Command {
-	c := &cobra.Command{Use: "authz", Short: "Check authorization policies", Example: "  isthmus --context west authz check --from shop/storefront --to reviews.shop:8080/"}
-	c.AddCommand(newAuthzCheck(g))
+	c := &cobra.Command{Use: "authz", Short: "Check and suggest authorization policies", Example: "  isthmus --context west authz check --from shop/storefront --to reviews.shop:8080/"}
+	c.AddCommand(newAuthzCheck(g), newPolicySuggest(g))
 	return c
 }
 

@@ -16,10 +16,9 @@ import (
 	"isthmus.dev/isthmus/mesh"
 )
 
+// newPolicy keeps the spelling `policy suggest` of `authz suggest`.
 func newPolicy(g *command.Globals) *cobra.Command {
-	c := &cobra.Command{
-		Use: "policy", Short: "Suggest authorization policies", Example: "  isthmus --context west policy suggest reviews -n shop",
-	}
+	c := &cobra.Command{Use: "policy", Short: "Suggest authorization policies", Hidden: true}
 	c.AddCommand(newPolicySuggest(g))
 	return c
 }
@@ -36,8 +35,8 @@ the ports that they used. Run it on a cluster that runs the service. Nothing is 
 The policy is a dry run until you remove its annotation istio.io/dry-run. Comments name the period
 that it covers, the clients that it omits, and any data that is hidden or incomplete. It never allows
 a plaintext client or a client that is denied.`,
-		Example: `  isthmus --context west policy suggest reviews -n shop
-  isthmus --context west policy suggest reviews -n shop --window 10m | kubectl --context west apply -f -`,
+		Example: `  isthmus --context west authz suggest reviews -n shop
+  isthmus --context west authz suggest reviews -n shop --window 10m | kubectl --context west apply -f -`,
 		Args: cobra.ExactArgs(1),
 		RunE: func(c *cobra.Command, args []string) error {
 			if !mesh.IsLabel(args[0]) || g.AllNamespaces {

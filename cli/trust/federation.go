@@ -17,7 +17,10 @@ import (
 )
 
 func newFederation(g *command.Globals) *cobra.Command {
-	c := &cobra.Command{Use: "federation", Short: "Federate with external SPIFFE trust domains", Example: "  isthmus --context east federation link list"}
+	c := &cobra.Command{
+		Use: "spiffe", Aliases: []string{"federation"}, Short: "Federate with external SPIFFE trust domains",
+		Example: "  isthmus --context east spiffe link list",
+	}
 	c.AddCommand(newLink(g), newServeBundle(g))
 	return c
 }
@@ -90,8 +93,8 @@ cluster then polls the bundle endpoint for new roots. Until the endpoint respond
 "proposed" and its roots are not trusted.
 
 The linked trust domain must also trust this federation. 'isthmus trust bundle' prints this
-cluster's bundle, and 'isthmus federation serve-bundle' publishes it.`,
-		Example: `  isthmus --context east federation link partner --trust-domain partner.example.org --profile https_spiffe \
+cluster's bundle, and 'isthmus spiffe serve-bundle' publishes it.`,
+		Example: `  isthmus --context east spiffe link partner --trust-domain partner.example.org --profile https_spiffe \
     --bundle-endpoint https://spire.partner.example.org:8443 --bundle partner.jwks --namespaces shop`,
 		Args: cobra.ExactArgs(1),
 		RunE: func(c *cobra.Command, args []string) error {
@@ -148,7 +151,7 @@ func newLinkList(g *command.Globals) *cobra.Command {
 		Use:     "list",
 		Aliases: []string{"ls"},
 		Short:   "List trust-domain links and their status",
-		Example: "  isthmus --context east federation link list",
+		Example: "  isthmus --context east spiffe link list",
 		Args:    cobra.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error {
 			return command.WithClient(c.Context(), g, func(ctx context.Context, cp command.Client) error {
@@ -170,7 +173,7 @@ func newLinkAccept(g *command.Globals) *cobra.Command {
 		Short: "Trust a link's unverified root CAs",
 		Long: `Trusts the unknown root CAs that a link's bundle endpoint serves, or the initial bundle if the
 endpoint has never responded. First confirm them with the operator of that trust domain.`,
-		Example: "  isthmus --context east federation link accept partner",
+		Example: "  isthmus --context east spiffe link accept partner",
 		Args:    cobra.ExactArgs(1),
 		RunE: func(c *cobra.Command, args []string) error {
 			return printLink(c.Context(), g, func(ctx context.Context, cp command.Client) (*adminpb.Link, error) {
@@ -185,7 +188,7 @@ func newLinkRemove(g *command.Globals) *cobra.Command {
 		Use:     "remove NAME",
 		Aliases: []string{"rm"},
 		Short:   "Remove a link and stop trusting its root CAs",
-		Example: "  isthmus --context east federation link remove partner",
+		Example: "  isthmus --context east spiffe link remove partner",
 		Args:    cobra.ExactArgs(1),
 		RunE: func(c *cobra.Command, args []string) error {
 			return printLink(c.Context(), g, func(ctx context.Context, cp command.Client) (*adminpb.Link, error) {
@@ -221,8 +224,8 @@ restarts, until you pass --off.
 With https_spiffe, the endpoint presents its SPIFFE ID, which the command prints. Give the operator
 of the external trust domain that ID and the initial bundle ('isthmus trust bundle'). With
 https_web, the endpoint presents the certificate in --cert.`,
-		Example: `  isthmus --context east federation serve-bundle --listen :8443
-  isthmus --context east federation serve-bundle --listen :8443 --profile https_web --cert tls.crt --key tls.key`,
+		Example: `  isthmus --context east spiffe serve-bundle --listen :8443
+  isthmus --context east spiffe serve-bundle --listen :8443 --profile https_web --cert tls.crt --key tls.key`,
 		Args: cobra.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error {
 			switch {

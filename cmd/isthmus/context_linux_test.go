@@ -1,6 +1,7 @@
 package main
 
 import (
+	"errors"
 	"fmt"
 	"io"
 	"net/http"
@@ -8,6 +9,7 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
+	"sync/atomic"
 	"testing"
 
 	"isthmus.dev/isthmus/cli"
@@ -74,6 +76,49 @@ func TestCommandsWhenCurrentContextRejectsThem(t *testing.T) {
 	t.Setenv("KUBECONFIG", os.DevNull)
 	if out, code := typed(t, "check"); code != exit.Usage || !strings.Contains(out, "no cluster selected") {
 		t.Errorf("without a current context: exit %d, %s", code, out)
+	}
+}
+
+func TestContextSelectsADemoClusterUnlessTheKubeconfigHasIt(t *testing.T) {
+	var requests atomic.Int32
+	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+		requests.Add(1)
+		w.WriteHeader(http.StatusUnauthorized)
+	}))
+	defer server.Close()
+	useContext(t, server.URL)
+	dir := t.TempDir()
+	for _, c := range []struct {
+		line, want string
+		kubernetes bool
+	}{
+		{"--context east cluster list", "east.sock", false},
+		{"--context east service export web", "using demo cluster east", false},
+		{"--context east authz suggest web", "east.sock", false},
+		{"--context east policy suggest web", "east.sock", false},
+		{"--context east secret delete web", "east.sock", false},
+		{"--context mine cluster list", server.URL, true},
+		{"--context typo cluster list", `"typo"`, false},
+		{"--context east --kubeconfig " + os.Getenv("KUBECONFIG") + " cluster list", `"east"`, false},
+		// These act only on Kubernetes, and must not fall back to the current context.
+		{"--context east uninstall --yes", `"east"`, false},
+		{"--context east upgrade", `"east"`, false},
+		{"--context east install --set image.registry=r.example.com", `"east"`, false},
+		{"--context east check --pre", `"east"`, false},
+	} {
+		var out strings.Builder
+		config := cliConfig()
+		config.Out, config.Err, config.Env = &out, &out, func(string) string { return "" }
+		config.Locate = func(_, cluster string) (string, error) {
+			if cluster != "east" && cluster != "mine" {
+				return "", errors.New("the demo has no such cluster")
+			}
+			return filepath.Join(dir, cluster+".sock"), nil
+		}
+		cli.Run(t.Context(), config, strings.Fields(c.line))
+		if sent := requests.Swap(0); !strings.Contains(out.String(), c.want) || (sent > 0) != c.kubernetes {
+			t.Errorf("isthmus %s: %d requests to Kubernetes, want some: %v; want %q in:\n%s", c.line, sent, c.kubernetes, c.want, &out)
+		}
 	}
 }
 

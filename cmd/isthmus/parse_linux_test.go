@@ -176,7 +176,7 @@ func TestCommandParserFindsMistakes(t *testing.T) {
 		{prose, "isthmus cluster init|create", `isthmus cluster has no command "create"`},
 		{prose, "isthmus install [--crds-only|--no-crds]", "isthmus install has no flag --no-crds"},
 		{prose, "see isthmus trust status; or pass --yes", "isthmus trust status"},
-		{prose, "isthmus --cluster %s federation link partner --bundle %s", "isthmus federation link"},
+		{prose, "isthmus --cluster %s federation link partner --bundle %s", "isthmus spiffe link"},
 		{prose, "isthmus %s failed", "isthmus"},
 		{prose, "isthmus: error: isthmus-proxy exited; the CA is isthmus or spire", ""},
 		{shell, "isthmus cluster token create b | bin/isthmus cluster join --token -", "isthmus cluster token create; isthmus cluster join"},

@@ -34,6 +34,31 @@ func commandLines(tree string, inherited bool) ([]string, error) {
 	return lines, nil
 }
 
+// isHiddenCommand reports whether a line of a list names a command that exists, although its parent's help omits it or has another name.
+func isHiddenCommand(tree, line string) bool {
+	words := strings.Fields(line)
+	if words[0] != "command" {
+		return false
+	}
+	help, err := exec.Command(filepath.Join(tree, "bin", words[1]), append(words[2:], "--help")...).Output()
+	return err == nil && describes(string(help), words[1:])
+}
+
+// describes reports whether help is that of a command. For an unknown command, cobra prints the help of its parent.
+func describes(help string, command []string) bool {
+	wordsBelow := func(heading string) []string {
+		_, rest, _ := strings.Cut(help, heading+"\n")
+		line, _, _ := strings.Cut(rest, "\n")
+		return strings.Fields(strings.ReplaceAll(line, ",", " "))
+	}
+	usage, last := wordsBelow("Usage:"), len(command)-1
+	if last >= len(usage) {
+		return false
+	}
+	aliases := wordsBelow("Aliases:") // the first is the command's own name
+	return usage[last] == command[last] || slices.Contains(aliases, command[last]) && aliases[0] == usage[last]
+}
+
 // isHiddenFlag reports whether a line of a list names a flag that its command accepts, although the help omits it.
 func isHiddenFlag(tree, line string) bool {
 	words := strings.Fields(line)

@@ -86,3 +86,22 @@ func TestListHasOnlyWhatTheManualShows(t *testing.T) {
 		t.Errorf("interfaces (-want +got):\n%s", diff)
 	}
 }
+
+func TestHelpOfAParentDescribesNoCommand(t *testing.T) {
+	const group = "Usage:\n  isthmus spiffe [flags]\n  isthmus spiffe [command]\n\nAliases:\n  spiffe, federation\n"
+	const leaf = "Usage:\n  isthmus spiffe link NAME [flags]\n"
+	for _, c := range []struct {
+		help, command string
+		want          bool
+	}{
+		{group, "isthmus federation", true},
+		{leaf, "isthmus federation link", true},
+		{group, "isthmus federation gone", false},
+		{group, "isthmus spiffe federation", false},
+		{leaf, "isthmus federation link gone", false},
+	} {
+		if got := describes(c.help, strings.Fields(c.command)); got != c.want {
+			t.Errorf("describes(%q, %s) = %v, want %v", c.help, c.command, got, c.want)
+		}
+	}
+}

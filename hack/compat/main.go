@@ -52,7 +52,7 @@ func run(args []string) error {
 		return err
 	}
 	gone := missing(strings.Split(strings.TrimSpace(string(recorded)), "\n"), current)
-	gone = slices.DeleteFunc(gone, func(line string) bool { return isHiddenFlag(args[1], line) })
+	gone = slices.DeleteFunc(gone, func(line string) bool { return isHiddenCommand(args[1], line) || isHiddenFlag(args[1], line) })
 	if len(gone) > 0 {
 		return fmt.Errorf("released interfaces of %s are gone; keep them, and deprecate them instead:\n  %s", args[2], strings.Join(gone, "\n  "))
 	}
