@@ -33,6 +33,7 @@ type Telemetry struct {
 	Caller *TelemetrySide `protobuf:"bytes,2,opt,name=caller,proto3" json:"caller,omitempty"`
 	Server *TelemetrySide `protobuf:"bytes,3,opt,name=server,proto3" json:"server,omitempty"`
 	// The workload's policies that can deny calls, by reason. The agent names them in denials for which Envoy names none.
+	// The key "dry-run" has the dry-run ALLOW policies.
 	Denying map[string]string `protobuf:"bytes,4,rep,name=denying,proto3" json:"denying,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
 	// The workload's ports. The agent names their service in denials of connections.
 	Ports         map[uint32]*TelemetryPort `protobuf:"bytes,5,rep,name=ports,proto3" json:"ports,omitempty" protobuf_key:"varint,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`

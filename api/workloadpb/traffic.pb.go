@@ -363,6 +363,7 @@ type TrafficCounts struct {
 	// Long connections and streams that are open now. It is no increment, and every report has all of them.
 	Open          uint64 `protobuf:"varint,11,opt,name=open,proto3" json:"open,omitempty"`
 	Interrupted   uint64 `protobuf:"varint,12,opt,name=interrupted,proto3" json:"interrupted,omitempty"`
+	WouldDeny     uint64 `protobuf:"varint,13,opt,name=would_deny,json=wouldDeny,proto3" json:"would_deny,omitempty"` // by a dry-run policy, in a series with a denial_reason
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -481,6 +482,13 @@ func (x *TrafficCounts) GetInterrupted() uint64 {
 	return 0
 }
 
+func (x *TrafficCounts) GetWouldDeny() uint64 {
+	if x != nil {
+		return x.WouldDeny
+	}
+	return 0
+}
+
 // TrafficAck says that a report has been taken. One without a number comes first: reports are welcome.
 type TrafficAck struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -559,7 +567,7 @@ const file_api_workloadpb_traffic_proto_rawDesc = "" +
 	"\bworkload\x18\x03 \x01(\tR\bworkload\x12\x10\n" +
 	"\x03app\x18\x04 \x01(\tR\x03app\x12\x18\n" +
 	"\aversion\x18\x05 \x01(\tR\aversion\x12\x1c\n" +
-	"\tprincipal\x18\x06 \x01(\tR\tprincipal\"\xc5\x02\n" +
+	"\tprincipal\x18\x06 \x01(\tR\tprincipal\"\xe4\x02\n" +
 	"\rTrafficCounts\x12\x16\n" +
 	"\x06series\x18\x01 \x01(\rR\x06series\x12\x18\n" +
 	"\abuckets\x18\x02 \x03(\x04R\abuckets\x12\x14\n" +
@@ -573,7 +581,9 @@ const file_api_workloadpb_traffic_proto_rawDesc = "" +
 	"\x06denied\x18\n" +
 	" \x01(\x04R\x06denied\x12\x12\n" +
 	"\x04open\x18\v \x01(\x04R\x04open\x12 \n" +
-	"\vinterrupted\x18\f \x01(\x04R\vinterrupted\"$\n" +
+	"\vinterrupted\x18\f \x01(\x04R\vinterrupted\x12\x1d\n" +
+	"\n" +
+	"would_deny\x18\r \x01(\x04R\twouldDeny\"$\n" +
 	"\n" +
 	"TrafficAck\x12\x16\n" +
 	"\x06number\x18\x01 \x01(\x04R\x06numberB$Z\"isthmus.dev/isthmus/api/workloadpbb\x06proto3"

@@ -27,7 +27,8 @@ const (
 	colRefused
 	colInterrupted
 	colOpen // a gauge, see cells.add
-	columns // at most 32, see block.encode
+	colWouldDeny
+	columns // at most 64, see block.encode
 )
 
 // ends tells whether a column counts calls that have ended.
@@ -60,7 +61,7 @@ func pack(c *traffic.Counts) (v cells, ok bool) {
 	}
 	v[colBeyond] = c.Requests - min(c.Requests, inBuckets)
 	v[colAttempts], v[colOpened], v[colClosed], v[colSent], v[colReceived] = c.Attempts, c.Opened, c.Closed, c.Sent, c.Received
-	v[colDenied], v[colInterrupted], v[colOpen] = c.Denied, c.Interrupted, c.Open
+	v[colDenied], v[colInterrupted], v[colOpen], v[colWouldDeny] = c.Denied, c.Interrupted, c.Open, c.WouldDeny
 	if !(c.Milliseconds >= 0 && c.Milliseconds < most/timeUnit) {
 		return v, false
 	}
@@ -81,7 +82,7 @@ func (v *cells) counts() (c traffic.Counts) {
 	}
 	c.Milliseconds = float64(v[colTime]) / timeUnit
 	c.Attempts, c.Opened, c.Closed, c.Sent, c.Received = v[colAttempts], v[colOpened], v[colClosed], v[colSent], v[colReceived]
-	c.Denied, c.Interrupted = v[colDenied], v[colInterrupted]
+	c.Denied, c.Interrupted, c.WouldDeny = v[colDenied], v[colInterrupted], v[colWouldDeny]
 	return c
 }
 
@@ -154,7 +155,7 @@ type records []byte
 func (b *block) encode(data records) records {
 	quiet := 0
 	for row := range b {
-		v, moved := &b[row], uint32(0)
+		v, moved := &b[row], uint64(0)
 		for column, n := range v {
 			if n != 0 {
 				moved |= 1 << column
@@ -168,19 +169,19 @@ func (b *block) encode(data records) records {
 			data = append(data, skipping, byte(quiet))
 			quiet = 0
 		}
-		first, last := bits.TrailingZeros32(moved&inBuckets), bits.Len32(moved&inBuckets)-1
+		first, last := bits.TrailingZeros64(moved&inBuckets), bits.Len64(moved&inBuckets)-1
 		switch {
 		case moved == 1<<colAttempts:
 			data = binary.AppendUvarint(append(data, attempting), v[colAttempts])
-		case moved&^(inBuckets|1<<colTime) == 0 && moved&inBuckets != 0 && last-first+1-bits.OnesCount32(moved&inBuckets) <= maxHoles:
+		case moved&^(inBuckets|1<<colTime) == 0 && moved&inBuckets != 0 && last-first+1-bits.OnesCount64(moved&inBuckets) <= maxHoles:
 			data = binary.AppendUvarint(append(data, spanOf[first-colBuckets][last-colBuckets]), v[colTime])
 			for _, n := range v[first : last+1] {
 				data = binary.AppendUvarint(data, n)
 			}
 		default:
-			data = binary.AppendUvarint(append(data, listing), uint64(moved))
+			data = binary.AppendUvarint(append(data, listing), moved)
 			for ; moved != 0; moved &= moved - 1 {
-				data = binary.AppendUvarint(data, v[bits.TrailingZeros32(moved)])
+				data = binary.AppendUvarint(data, v[bits.TrailingZeros64(moved)])
 			}
 		}
 	}

@@ -37,6 +37,7 @@ var historyMetrics = []struct {
 	{traffic.MetricSent, "response_flags", func(c *traffic.Counts) *uint64 { return &c.Sent }},
 	{traffic.MetricReceived, "response_flags", func(c *traffic.Counts) *uint64 { return &c.Received }},
 	{denial.Metric, "reason,policy", func(c *traffic.Counts) *uint64 { return &c.Denied }},
+	{denial.DryRunMetric, "reason,policy", func(c *traffic.Counts) *uint64 { return &c.WouldDeny }},
 }
 
 // History returns the last d before now, and takes the part that the store lacks from Prometheus. The window has only what this

@@ -29,6 +29,7 @@ const (
 	ofAttempts
 	ofConnections
 	ofDenials
+	ofDryRuns
 	ofLosses
 	kinds
 )
@@ -36,7 +37,7 @@ const (
 // kindColumns are the first and the last column of each kind.
 var kindColumns = [kinds][2]int{
 	ofRequests: {colBuckets, colBeyond}, ofAttempts: {colAttempts, colAttempts}, ofConnections: {colOpened, colReceived}, ofLosses: {colUnnamed, colRefused},
-	ofDenials: {colDenied, colDenied},
+	ofDenials: {colDenied, colDenied}, ofDryRuns: {colWouldDeny, colWouldDeny},
 }
 
 // kindsOf tells what a row with these counts has anything of.
@@ -73,6 +74,7 @@ var (
 		{traffic.MetricSent, "counter", "Bytes sent to clients over TCP connections, counted at least every 30 s."},
 		{traffic.MetricReceived, "counter", "Bytes received from clients over TCP connections, counted at least every 30 s."},
 		{denial.Metric, "counter", denial.Help},
+		{denial.DryRunMetric, "counter", denial.DryRunHelp},
 		{metricUnnamed, "counter", "Metrics reports from proxies that were stored without workload and service labels because a cluster exceeded its series limit."},
 		{metricRefused, "counter", "Metrics reports from proxies that were dropped because they were invalid or the store was full."},
 	}
@@ -87,6 +89,7 @@ var (
 		{traffic.MetricSent, ofConnections, 1, colSent, []part{{last: colSent}}},
 		{traffic.MetricReceived, ofConnections, 1, colReceived, []part{{last: colReceived}}},
 		{denial.Metric, ofDenials, 1, colDenied, []part{{last: colDenied}}},
+		{denial.DryRunMetric, ofDryRuns, 1, colWouldDeny, []part{{last: colWouldDeny}}},
 		{metricUnnamed, ofLosses, 1, colUnnamed, []part{{last: colUnnamed}}},
 		{metricRefused, ofLosses, 1, colRefused, []part{{last: colRefused}}},
 	}

@@ -28,11 +28,16 @@ type deniedKey struct {
 	cause    denial.Cause
 }
 
-// deniedCount is the number of denials since their row began, and in the last minute.
-type deniedCount struct{ total, minute, begun uint64 }
+// deniedTotal is the number of denials, and of a dry run's would-be denials, since their row began.
+type deniedTotal struct{ denied, wouldDeny uint64 }
 
-// addDenied needs mu. A row counts its denials as closed connections.
-func (t *Tally) addDenied(at int64, service mesh.ServiceName, s *traffic.Series, n uint64) {
+type deniedCount struct {
+	deniedTotal
+	minute, begun uint64 // as in Served; minute has only real denials, so they are sent first
+}
+
+// addDenied needs mu. A row counts its denials as closed connections, and would-be denials as attempts.
+func (t *Tally) addDenied(at int64, service mesh.ServiceName, s *traffic.Series, c *traffic.Counts) {
 	key := deniedKey{service, s.Protocol, s.Source, s.Denial}
 	key.source.Version = ""
 	if t.denied[key] == nil {
@@ -41,13 +46,14 @@ func (t *Tally) addDenied(at int64, service mesh.ServiceName, s *traffic.Series,
 		}
 		t.denied[key] = &row{begun: t.number}
 	}
-	t.denied[key].add(at, &Count{Closed: n})
+	t.denied[key].add(at, &Count{Closed: c.Denied, Attempts: c.WouldDeny})
 }
 
 // visibleDenials returns the denials that a viewer may see, with the places of their services in its summary. It sees who was
 // denied and by which policy for its own clients. For other clients it sees the number and the reason, and with a grant for
-// callers also the cluster and the policy.
-func (m *Moment) visibleDenials(viewer mesh.ClusterName, served []int, seen []byte) (map[deniedKey]deniedCount, map[mesh.ServiceName]int) {
+// callers also the cluster and the policy. If most is named, a grant for traces adds the workload.
+func (m *Moment) visibleDenials(viewer mesh.ClusterName, served []int, seen []byte, most sight) (map[deniedKey]deniedCount,
+	map[mesh.ServiceName]int) {
 	places, out := map[mesh.ServiceName]int{}, map[deniedKey]deniedCount{}
 	for place, i := range served {
 		places[m.Served[i].Service] = place
@@ -58,13 +64,16 @@ func (m *Moment) visibleDenials(viewer mesh.ClusterName, served []int, seen []by
 		case !shown:
 			continue
 		case key.source.Cluster == viewer:
+		case min(most, sight(seen[served[place]])) == named:
+			key.source.Principal = ""
 		case sight(seen[served[place]]) >= open:
 			key.source = traffic.Party{Cluster: key.source.Cluster}
 		default:
 			key.source, key.cause.Policy = traffic.Party{}, ""
 		}
 		if sum, found := out[key]; found {
-			count = deniedCount{sum.total + count.total, sum.minute + count.minute, min(sum.begun, count.begun)}
+			total := deniedTotal{sum.denied + count.denied, sum.wouldDeny + count.wouldDeny}
+			count = deniedCount{total, sum.minute + count.minute, min(sum.begun, count.begun)}
 		}
 		out[key] = count
 	}
@@ -72,11 +81,11 @@ func (m *Moment) visibleDenials(viewer mesh.ClusterName, served []int, seen []by
 }
 
 // denials returns a viewer's denials as they are sent: the most frequent ones that fit.
-func (m *Moment) denials(viewer mesh.ClusterName, served []int, seen []byte) (out []*observepb.Denial) {
+func (m *Moment) denials(viewer mesh.ClusterName, served []int, seen []byte, most sight) (out []*observepb.Denial) {
 	if len(m.denied) == 0 {
 		return nil
 	}
-	counts, places := m.visibleDenials(viewer, served, seen)
+	counts, places := m.visibleDenials(viewer, served, seen, most)
 	room := denialBytes
 	if m.Room > 0 {
 		room = min(room, m.Room/denialPart)
@@ -87,7 +96,7 @@ func (m *Moment) denials(viewer mesh.ClusterName, served []int, seen []byte) (ou
 		d := &observepb.Denial{
 			Service: uint32(places[key.service]), Protocol: protocols[key.protocol], Reason: string(key.cause.Reason), Policy: key.cause.Policy,
 			Cluster: string(from.Cluster), Namespace: from.Namespace, Workload: from.Workload, App: from.App, Principal: from.Principal,
-			Number: counts[key].total, Fresh: m.fresh(counts[key].begun),
+			Number: counts[key].denied, WouldDeny: counts[key].wouldDeny, Fresh: m.fresh(counts[key].begun),
 		}
 		if room -= proto.Size(d) + 3; room < 0 {
 			break
@@ -99,31 +108,32 @@ func (m *Moment) denials(viewer mesh.ClusterName, served []int, seen []byte) (ou
 
 // denials makes rows of the denials since the last summary, and returns their totals. hosts are those of the summary's
 // services, by place.
-func (r *reading) denials(d *observepb.Digest, hosts []mesh.Host) map[traffic.Series]uint64 {
+func (r *reading) denials(d *observepb.Digest, hosts []mesh.Host) map[traffic.Series]deniedTotal {
 	if len(d.Denials) == 0 {
 		return nil
 	}
-	totals := map[traffic.Series]uint64{}
+	totals := map[traffic.Series]deniedTotal{}
 	for _, one := range d.Denials[:min(len(d.Denials), maxDenials)] {
 		if !denial.Reason(one.Reason).Known() {
 			continue // from a later version
 		}
 		series, ok := r.deniedSeries(one, hosts)
-		if _, twice := totals[series]; !ok || twice || one.Number > mostCalls {
+		if _, twice := totals[series]; !ok || twice || max(one.Number, one.WouldDeny) > mostCalls {
 			r.out.Dropped++
 			continue
 		}
-		totals[series] = one.Number
+		totals[series] = deniedTotal{one.Number, one.WouldDeny}
 		last, known := r.denied[series]
 		switch {
 		case !r.begun:
 			continue
 		case r.restarted || r.isNew(d.Number, one.Fresh) && !r.past: // the exporter forgets idle rows, so a known one can be new too
-			last = 0
+			last = deniedTotal{}
 		case !known && !r.isNew(d.Number, one.Fresh):
 			continue
 		}
-		r.add([]Row{{series, traffic.Counts{Denied: one.Number - min(last, one.Number)}}})
+		more := traffic.Counts{Denied: one.Number - min(last.denied, one.Number), WouldDeny: one.WouldDeny - min(last.wouldDeny, one.WouldDeny)}
+		r.add([]Row{{series, more}})
 	}
 	return totals
 }
@@ -146,7 +156,9 @@ func (r *reading) deniedSeries(d *observepb.Denial, hosts []mesh.Host) (s traffi
 	switch from := &s.Source; {
 	case from.Cluster == r.peer.Self:
 		from.Namespace, from.Workload, from.App, from.Principal = d.Namespace, d.Workload, d.App, d.Principal
-	case from.Cluster != "" && !r.peer.Member(from.Cluster): // for example, a linked trust domain
+	case from.Cluster != "" && r.peer.Member(from.Cluster):
+		from.Namespace, from.Workload, from.App = d.Namespace, d.Workload, d.App
+	default: // for example, a linked trust domain
 		from.Cluster = ""
 	}
 	return s, ok && s.Validate() == nil

@@ -6,6 +6,8 @@ import (
 	"testing"
 	"time"
 
+	"google.golang.org/protobuf/proto"
+
 	"isthmus.dev/isthmus/api/peer/observepb"
 	"isthmus.dev/isthmus/mesh"
 	"isthmus.dev/isthmus/mesh/denial"
@@ -30,11 +32,13 @@ func deniedRows(r Reading) map[string]uint64 {
 
 func TestViewerSeesDetailsOfItsOwnDenials(t *testing.T) {
 	callers := &mesh.Observers{Clusters: []mesh.ClusterName{"east"}, Namespaces: []string{"shop"}, Callers: true}
+	traces := &mesh.Observers{Clusters: callers.Clusters, Namespaces: callers.Namespaces, Callers: true, Traces: true}
 	for _, tt := range []struct {
 		exporter *Exporter
 		want     map[string]uint64
 	}{
 		{west(), map[string]uint64{"east/web shop/closed": 3, "/ ": 5}},
+		{west(traces), map[string]uint64{"east/web shop/closed": 3, "north/web shop/closed": 5, "west/web shop/closed": 7}},
 		{west(callers), map[string]uint64{"east/web shop/closed": 3, "north/ shop/closed": 5, "west/ shop/closed": 7}},
 	} {
 		e, tally, r, now := tt.exporter, NewTally(start), &Reader{}, start
@@ -55,6 +59,31 @@ func TestViewerSeesDetailsOfItsOwnDenials(t *testing.T) {
 				t.Errorf("round %d: got %v, want %v", round, got, tt.want)
 			}
 		}
+	}
+}
+
+func TestDryRunIsNoDenialForAnyViewer(t *testing.T) {
+	e, tally, r := west(), NewTally(start), &Reader{}
+	read(t, r, start, digest(e, tally, start, "east"), peerOf(e, "east"))
+	for range 2 {
+		tally.Add(start, &traffic.Series{
+			Reporter: traffic.Destination, Source: traffic.Party{Cluster: "east", Workload: "web"}, Service: shop("reviews").LocalHost(),
+			Protocol: mesh.HTTP, Denial: denial.Cause{Reason: denial.Authorization, Policy: "shop/trial"},
+		}, &traffic.Counts{WouldDeny: 4})
+		response, sent := digest(e, tally, start, "east"), &observepb.Digest{}
+		if err := proto.Unmarshal(response.Own, sent); err != nil || len(sent.Denials) != 1 || sent.Denials[0].Number != 0 {
+			t.Errorf("earlier releases read %v (%v), want no denied call", sent.Denials, err)
+		}
+		if got := read(t, r, start, response, peerOf(e, "east")).Rows; len(got) != 1 || got[0].Counts != (traffic.Counts{WouldDeny: 4}) {
+			t.Errorf("got %+v, want 4 would-be denials", got)
+		}
+	}
+}
+
+func TestFailedConnectionsStayErrorsInASummary(t *testing.T) {
+	rows := ended(nil, traffic.Series{Protocol: mesh.TCP}, 1, 2)
+	if rows[0].Failed() || !rows[1].Failed() {
+		t.Errorf("got %+v, want the second row to have failed", rows)
 	}
 }
 

@@ -70,7 +70,10 @@ func (m *Moment) For(viewer mesh.ClusterName) (digest *observepb.ObserveResponse
 		trim(own)
 		d.Callers = []*observepb.Caller{own}
 	}
-	d.Denials = m.denials(viewer, common.served, seen)
+	d.Denials = m.denials(viewer, common.served, seen, open)
+	if slices.Contains(seen, byte(named)) {
+		d.NamedDenials = m.denials(viewer, common.served, seen, named)
+	}
 	d.Clients = m.visibleClients(viewer, common.served, seen)
 	d.Failures = m.visibleFailures(viewer)
 	used, left, cut := m.used(viewer)

@@ -63,8 +63,8 @@ type Reader struct {
 	moved       int  // how many rows the last digest gave: the next will have about as many
 	held        held // of what is served without Other: all together. Of callers only Closed, Failed and the bytes
 	named       map[mesh.ServiceName]bool
-	denied      map[traffic.Series]uint64 // the totals in the last digest
-	clients     map[clientKey]clientTotal // likewise
+	denied      map[traffic.Series]deniedTotal // the totals in the last digest
+	clients     map[clientKey]clientTotal      // likewise
 }
 
 // Begun tells whether a digest has been read, with which later ones are compared.
@@ -129,6 +129,9 @@ type reading struct {
 
 // services makes rows of what has moved. If the digest has denials, it returns the host of each valid service.
 func (r *reading) services(d *observepb.Digest, catalogue *Names) (hosts []mesh.Host) {
+	if len(d.NamedDenials) > 0 {
+		d.Denials = d.NamedDenials
+	}
 	if len(d.Denials) > 0 {
 		hosts = make([]mesh.Host, len(d.Services))
 	}
@@ -230,8 +233,8 @@ func (r *reading) split(key Key, host mesh.Host, all Count, callers []caller, cl
 	r.rows = rows
 }
 
-// unreached is the flag of a TCP connection that found no server, which is how one fails.
-const unreached = "UF"
+// unreached are the flags of a TCP connection that found no server, which is how one fails.
+const unreached = "UF,URX"
 
 // ended appends the calls of a series that went well, and those that ended badly.
 func ended(rows []Row, s traffic.Series, well, bad uint64) []Row {

@@ -191,7 +191,7 @@ func (t *Tally) add(now time.Time, s *traffic.Series, c *traffic.Counts) {
 		key.Other, key.Used = s.Destination.Cluster, true
 		ok = ok && key.Other != "" && key.Other != s.Source.Cluster && now.Sub(t.begun) >= settled
 	}
-	if !ok || s.Reporter == traffic.Passing && c.Interrupted == 0 || key.Used && c.Denied > 0 {
+	if !ok || s.Reporter == traffic.Passing && c.Interrupted == 0 || key.Used && s.Denial.Reason != "" {
 		return
 	}
 	more := Count{Buckets: c.Buckets, Opened: c.Opened, Closed: c.Closed, Sent: c.Sent, Received: c.Received, interrupted: c.Interrupted}
@@ -206,8 +206,8 @@ func (t *Tally) add(now time.Time, s *traffic.Series, c *traffic.Counts) {
 	}
 	at := sliceOf(now)
 	t.dropIdle(at)
-	if c.Denied > 0 {
-		t.addDenied(at, service, s, c.Denied) // the service gets its row below, even if it served nothing
+	if c.Denied+c.WouldDeny > 0 {
+		t.addDenied(at, service, s, c) // the service gets its row below, even if it served nothing
 	}
 	rows := t.served
 	if key.Used {
@@ -342,7 +342,7 @@ func (t *Tally) before(now time.Time, last int64) (out Counted) {
 			out.denied = map[deniedKey]deniedCount{}
 		}
 		count, minute := r.before(end, last)
-		out.denied[key] = deniedCount{count.Closed, minute, r.begun}
+		out.denied[key] = deniedCount{deniedTotal{count.Closed, count.Attempts}, minute, r.begun}
 	}
 	out.clients = t.clientsBefore(end, last)
 	slices.SortFunc(out.Served, func(a, b Served) int { return a.compare(&b) })

@@ -12,6 +12,12 @@ const Metric = "isthmus_denied_total"
 // Help describes Metric.
 const Help = "Requests and connections that a proxy denied: by a policy, by a rate limit, or because mTLS failed."
 
+// DryRunMetric counts what dry-run policies would deny, with the labels of Metric.
+const DryRunMetric = "isthmus_dry_run_denied_total"
+
+// DryRunHelp describes DryRunMetric.
+const DryRunHelp = "Requests and connections that a dry-run AuthorizationPolicy would have denied."
+
 // Reason is the mechanism that denied a call.
 type Reason string
 

@@ -21,7 +21,10 @@ const (
 
 // Metrics are their names. That of the duration is the histogram's.
 func Metrics() []string {
-	return []string{MetricRequests, MetricDuration, MetricOpened, MetricClosed, MetricSent, MetricReceived, MetricAttempts, denial.Metric}
+	return []string{
+		MetricRequests, MetricDuration, MetricOpened, MetricClosed, MetricSent, MetricReceived, MetricAttempts,
+		denial.Metric, denial.DryRunMetric,
+	}
 }
 
 // unknown is Istio's word for what it does not know.

@@ -62,7 +62,7 @@ type Series struct {
 	// Route is the name of the rule that took a request, at the caller; empty: none did, or it is not known. It is unique among the rules
 	// for one host.
 	Route string
-	// Denial is set in series that have only Counts.Denied. They have no Code, GRPC, Flags and Route.
+	// Denial is set in series that have only Counts.Denied and WouldDeny. They have no Code, GRPC, Flags and Route.
 	Denial denial.Cause
 }
 
@@ -83,6 +83,8 @@ type Counts struct {
 	Opened, Closed, Sent, Received uint64
 	// Denied are the requests and connections that the proxy itself denied. The other counts include them as before.
 	Denied uint64
+	// WouldDeny are those that a dry-run policy would have denied.
+	WouldDeny uint64
 	// Open is a gauge: the TCP connections and HTTP streams that are open, and older than [LongConnection].
 	Open uint64
 	// Interrupted are the long TCP connections that the proxy itself cut, because it stopped or its configuration changed.
@@ -122,6 +124,7 @@ func (c *Counts) Add(o Counts) {
 	c.Sent += o.Sent
 	c.Received += o.Received
 	c.Denied += o.Denied
+	c.WouldDeny += o.WouldDeny
 	c.Open += o.Open
 	c.Interrupted += o.Interrupted
 }
@@ -139,6 +142,7 @@ func (c Counts) Since(o Counts) Counts {
 	c.Sent -= o.Sent
 	c.Received -= o.Received
 	c.Denied -= o.Denied
+	c.WouldDeny -= o.WouldDeny
 	c.Interrupted -= o.Interrupted
 	return c
 }

@@ -333,6 +333,8 @@ type Digest struct {
 	Used []*Service `protobuf:"bytes,8,rep,name=used,proto3" json:"used,omitempty"`
 	// The most recent denials at the services in this digest. Always in the viewer's own part.
 	Denials []*Denial `protobuf:"bytes,9,rep,name=denials,proto3" json:"denials,omitempty"`
+	// The same by client workload, for a viewer that gets clients. It replaces denials, which releases up to 0.8.0 read.
+	NamedDenials []*Denial `protobuf:"bytes,11,rep,name=named_denials,json=namedDenials,proto3" json:"named_denials,omitempty"`
 	// The busiest client workloads of the services in this digest, for a viewer that has a grant for callers and traces.
 	// Always in the viewer's own part.
 	Clients []*Client `protobuf:"bytes,10,rep,name=clients,proto3" json:"clients,omitempty"`
@@ -431,6 +433,13 @@ func (x *Digest) GetUsed() []*Service {
 func (x *Digest) GetDenials() []*Denial {
 	if x != nil {
 		return x.Denials
+	}
+	return nil
+}
+
+func (x *Digest) GetNamedDenials() []*Denial {
+	if x != nil {
+		return x.NamedDenials
 	}
 	return nil
 }
@@ -702,13 +711,14 @@ type Denial struct {
 	// The policy and the client's cluster are set for the viewer's own clients, and for all if an ObserverGrant shows callers.
 	Policy  string `protobuf:"bytes,4,opt,name=policy,proto3" json:"policy,omitempty"`
 	Cluster string `protobuf:"bytes,5,opt,name=cluster,proto3" json:"cluster,omitempty"`
-	// These are set only for the viewer's own clients.
+	// These are set for the viewer's own clients. In Digest.named_denials, all but the principal are also set for other clients.
 	Namespace     string `protobuf:"bytes,6,opt,name=namespace,proto3" json:"namespace,omitempty"`
 	Workload      string `protobuf:"bytes,7,opt,name=workload,proto3" json:"workload,omitempty"`
 	App           string `protobuf:"bytes,8,opt,name=app,proto3" json:"app,omitempty"`
 	Principal     string `protobuf:"bytes,9,opt,name=principal,proto3" json:"principal,omitempty"`
 	Number        uint64 `protobuf:"varint,10,opt,name=number,proto3" json:"number,omitempty"`
-	Fresh         uint32 `protobuf:"varint,11,opt,name=fresh,proto3" json:"fresh,omitempty"` // as Service.fresh
+	Fresh         uint32 `protobuf:"varint,11,opt,name=fresh,proto3" json:"fresh,omitempty"`                          // as Service.fresh
+	WouldDeny     uint64 `protobuf:"varint,12,opt,name=would_deny,json=wouldDeny,proto3" json:"would_deny,omitempty"` // by a dry-run policy; not among number
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -816,6 +826,13 @@ func (x *Denial) GetNumber() uint64 {
 func (x *Denial) GetFresh() uint32 {
 	if x != nil {
 		return x.Fresh
+	}
+	return 0
+}
+
+func (x *Denial) GetWouldDeny() uint64 {
+	if x != nil {
+		return x.WouldDeny
 	}
 	return 0
 }
@@ -1374,7 +1391,7 @@ const file_api_peer_observepb_observe_proto_rawDesc = "" +
 	"\x06p99_ms\x18\x03 \x01(\rR\x05p99Ms\x1a>\n" +
 	"\bFindings\x12\x16\n" +
 	"\x06errors\x18\x01 \x01(\rR\x06errors\x12\x1a\n" +
-	"\bwarnings\x18\x02 \x01(\rR\bwarnings\"\xd0\x03\n" +
+	"\bwarnings\x18\x02 \x01(\rR\bwarnings\"\x91\x04\n" +
 	"\x06Digest\x12 \n" +
 	"\vincarnation\x18\x01 \x01(\x04R\vincarnation\x12\x16\n" +
 	"\x06number\x18\x02 \x01(\x04R\x06number\x12\x1c\n" +
@@ -1384,7 +1401,8 @@ const file_api_peer_observepb_observe_proto_rawDesc = "" +
 	"\acallers\x18\x06 \x03(\v2\x1a.isthmus.observe.v1.CallerR\acallers\x12\x12\n" +
 	"\x04rest\x18\a \x01(\rR\x04rest\x12/\n" +
 	"\x04used\x18\b \x03(\v2\x1b.isthmus.observe.v1.ServiceR\x04used\x124\n" +
-	"\adenials\x18\t \x03(\v2\x1a.isthmus.observe.v1.DenialR\adenials\x124\n" +
+	"\adenials\x18\t \x03(\v2\x1a.isthmus.observe.v1.DenialR\adenials\x12?\n" +
+	"\rnamed_denials\x18\v \x03(\v2\x1a.isthmus.observe.v1.DenialR\fnamedDenials\x124\n" +
 	"\aclients\x18\n" +
 	" \x03(\v2\x1a.isthmus.observe.v1.ClientR\aclients\x127\n" +
 	"\bfailures\x18\x14 \x03(\v2\x1b.isthmus.observe.v1.FailureR\bfailures\"\xe2\x02\n" +
@@ -1412,7 +1430,7 @@ const file_api_peer_observepb_observe_proto_rawDesc = "" +
 	"\x05calls\x18\x06 \x01(\x04R\x05calls\x12\x16\n" +
 	"\x06failed\x18\a \x01(\x04R\x06failed\x12\x14\n" +
 	"\x05fresh\x18\b \x01(\rR\x05fresh\x12\x12\n" +
-	"\x04open\x18\t \x01(\x04R\x04open\"\xbe\x02\n" +
+	"\x04open\x18\t \x01(\x04R\x04open\"\xdd\x02\n" +
 	"\x06Denial\x12\x18\n" +
 	"\aservice\x18\x01 \x01(\rR\aservice\x128\n" +
 	"\bprotocol\x18\x02 \x01(\x0e2\x1c.isthmus.observe.v1.ProtocolR\bprotocol\x12\x16\n" +
@@ -1425,7 +1443,9 @@ const file_api_peer_observepb_observe_proto_rawDesc = "" +
 	"\tprincipal\x18\t \x01(\tR\tprincipal\x12\x16\n" +
 	"\x06number\x18\n" +
 	" \x01(\x04R\x06number\x12\x14\n" +
-	"\x05fresh\x18\v \x01(\rR\x05fresh\"\xde\x03\n" +
+	"\x05fresh\x18\v \x01(\rR\x05fresh\x12\x1d\n" +
+	"\n" +
+	"would_deny\x18\f \x01(\x04R\twouldDeny\"\xde\x03\n" +
 	"\aService\x12\x19\n" +
 	"\x05place\x18\x01 \x01(\rH\x00R\x05place\x88\x01\x01\x12\x1c\n" +
 	"\tnamespace\x18\x02 \x01(\tR\tnamespace\x12\x12\n" +
@@ -1499,16 +1519,17 @@ var file_api_peer_observepb_observe_proto_depIdxs = []int32{
 	9,  // 6: isthmus.observe.v1.Digest.callers:type_name -> isthmus.observe.v1.Caller
 	8,  // 7: isthmus.observe.v1.Digest.used:type_name -> isthmus.observe.v1.Service
 	7,  // 8: isthmus.observe.v1.Digest.denials:type_name -> isthmus.observe.v1.Denial
-	6,  // 9: isthmus.observe.v1.Digest.clients:type_name -> isthmus.observe.v1.Client
-	5,  // 10: isthmus.observe.v1.Digest.failures:type_name -> isthmus.observe.v1.Failure
-	0,  // 11: isthmus.observe.v1.Failure.protocol:type_name -> isthmus.observe.v1.Protocol
-	0,  // 12: isthmus.observe.v1.Denial.protocol:type_name -> isthmus.observe.v1.Protocol
-	0,  // 13: isthmus.observe.v1.Service.protocol:type_name -> isthmus.observe.v1.Protocol
-	14, // [14:14] is the sub-list for method output_type
-	14, // [14:14] is the sub-list for method input_type
-	14, // [14:14] is the sub-list for extension type_name
-	14, // [14:14] is the sub-list for extension extendee
-	0,  // [0:14] is the sub-list for field type_name
+	7,  // 9: isthmus.observe.v1.Digest.named_denials:type_name -> isthmus.observe.v1.Denial
+	6,  // 10: isthmus.observe.v1.Digest.clients:type_name -> isthmus.observe.v1.Client
+	5,  // 11: isthmus.observe.v1.Digest.failures:type_name -> isthmus.observe.v1.Failure
+	0,  // 12: isthmus.observe.v1.Failure.protocol:type_name -> isthmus.observe.v1.Protocol
+	0,  // 13: isthmus.observe.v1.Denial.protocol:type_name -> isthmus.observe.v1.Protocol
+	0,  // 14: isthmus.observe.v1.Service.protocol:type_name -> isthmus.observe.v1.Protocol
+	15, // [15:15] is the sub-list for method output_type
+	15, // [15:15] is the sub-list for method input_type
+	15, // [15:15] is the sub-list for extension type_name
+	15, // [15:15] is the sub-list for extension extendee
+	0,  // [0:15] is the sub-list for field type_name
 }
 
 func init() { file_api_peer_observepb_observe_proto_init() }

@@ -95,12 +95,12 @@ func seriesOf(s *workloadpb.TrafficSeries) (traffic.Series, error) {
 func countsOf(c *workloadpb.TrafficCounts) (traffic.Counts, error) {
 	out := traffic.Counts{
 		Milliseconds: c.GetMilliseconds(), Attempts: c.GetAttempts(), Opened: c.GetOpened(), Closed: c.GetClosed(), Sent: c.GetSent(), Received: c.GetReceived(),
-		Denied: c.GetDenied(), Open: c.GetOpen(), Interrupted: c.GetInterrupted(),
+		Denied: c.GetDenied(), Open: c.GetOpen(), Interrupted: c.GetInterrupted(), WouldDeny: c.GetWouldDeny(),
 	}
 	if int64(c.GetFirst())+int64(len(c.GetBuckets())) > int64(len(out.Buckets)) {
 		return out, fmt.Errorf("%d histogram buckets starting at index %d exceed the %d defined", len(c.GetBuckets()), c.GetFirst(), len(out.Buckets))
 	}
-	most := max(out.Attempts, out.Opened, out.Closed, out.Sent, out.Received, out.Denied, out.Open, out.Interrupted)
+	most := max(out.Attempts, out.Opened, out.Closed, out.Sent, out.Received, out.Denied, out.Open, out.Interrupted, out.WouldDeny)
 	for i, n := range c.GetBuckets() {
 		most = max(most, n)
 		out.Buckets[int(c.GetFirst())+i] = n

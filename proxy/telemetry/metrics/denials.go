@@ -33,8 +33,12 @@ func TakeDenials(self traffic.Party, names *workloadpb.Telemetry, export []*metr
 					for _, a := range p.GetAttributes() {
 						tags[a.GetKey()] = a.GetValue().GetStringValue()
 					}
+					counts := traffic.Counts{Denied: uint64(p.GetAsInt())}
+					if _, dryRun := tags[denial.TagDryRun]; dryRun {
+						counts = traffic.Counts{WouldDeny: counts.Denied}
+					}
 					if series, ok := read(self, names, m.GetName(), tags); ok && p.GetAsInt() > 0 && p.GetAsInt() < maxDenials {
-						out = append(out, Moved{Series: series, Counts: traffic.Counts{Denied: uint64(p.GetAsInt())}})
+						out = append(out, Moved{Series: series, Counts: counts})
 					}
 				}
 				return true
@@ -47,7 +51,9 @@ func TakeDenials(self traffic.Party, names *workloadpb.Telemetry, export []*metr
 // read returns the series of one statistic. It may change tags.
 func read(self traffic.Party, names *workloadpb.Telemetry, name string, tags map[string]string) (traffic.Series, bool) {
 	var cause denial.Cause
-	if _, connection := tags[denial.TagTLS]; connection {
+	if rule, dryRun := tags[denial.TagDryRun]; dryRun {
+		cause = ofDryRun(names, rule)
+	} else if _, connection := tags[denial.TagTLS]; connection {
 		cause = ofConnection(names, tags)
 	} else {
 		cause = ofRequest(names, tags)
@@ -69,6 +75,15 @@ func matched(details string) (policy string, ok bool) {
 		return policy, true
 	}
 	return "", ok
+}
+
+// ofDryRun names the DENY policy of a rule, or else the ALLOW policies, none of which matched.
+func ofDryRun(names *workloadpb.Telemetry, rule string) denial.Cause {
+	policy, _, found := strings.Cut(rule, ":")
+	if !found {
+		policy = named(names, denial.DryRunAllow).Policy
+	}
+	return denial.Cause{Reason: denial.Authorization, Policy: policy}
 }
 
 func ofRequest(names *workloadpb.Telemetry, tags map[string]string) denial.Cause {

@@ -10,7 +10,9 @@ import (
 
 func TestReadNamesClientAndCause(t *testing.T) {
 	names := &workloadpb.Telemetry{
-		Denying: map[string]string{"authorization": "shop/allow", "handshake": "shop/allow,shop/deny", "rate-limit": "shop/limit"},
+		Denying: map[string]string{
+			"authorization": "shop/allow", "handshake": "shop/allow,shop/deny", "rate-limit": "shop/limit", "dry-run": "shop/trial",
+		},
 		Ports: map[uint32]*workloadpb.TelemetryPort{
 			80: {Service: "web.shop.svc.cluster.local", Protocol: "http", PeerAuthentication: "shop/strict"},
 		},
@@ -24,6 +26,9 @@ func TestReadNamesClientAndCause(t *testing.T) {
 	}{
 		{"a DENY rule", tags{"details": rbac + "[shop/deny:spec.rules[0]]"}, "east authorization shop/deny"},
 		{"no ALLOW rule", tags{"details": rbac + "[none]", "export": "allowed"}, "east authorization shop/allow"},
+		{"a dry-run DENY rule", tags{"dry_run": "shop/try:spec.rules[0]"}, "east authorization shop/try"},
+		{"no dry-run ALLOW rule", tags{"dry_run": "-"}, "east authorization shop/trial"},
+		{"a dry run without the tag that earlier agents ignore", tags{}, ""},
 		{"the export", tags{"details": rbac + "[none]", "export": "-"}, "east not-exported "},
 		{"a shared rate limit", tags{"details": "request_rate_limited"}, "east rate-limit shop/limit"},
 		{"an external authorizer", tags{"details": "ext_authz_denied"}, "east ext-authz "},

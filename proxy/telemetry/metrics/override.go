@@ -101,12 +101,17 @@ func (o Overrides) Told(moved []Moved) []Moved {
 		}
 		if m.Denied > 0 {
 			calls = denial.Metric
+		} else if m.WouldDeny > 0 {
+			calls = denial.DryRunMetric
 		}
 		if by[calls].Off {
 			m.Open, m.Interrupted = 0, 0
 		}
 		if by[denial.Metric].Off {
 			m.Denied = 0
+		}
+		if by[denial.DryRunMetric].Off {
+			m.WouldDeny = 0
 		}
 		if by[traffic.MetricRequests].Off {
 			m.Requests, m.Milliseconds, m.Buckets = 0, 0, traffic.Counts{}.Buckets

@@ -27,6 +27,7 @@ var families = []struct {
 	{traffic.MetricSent, "Bytes sent to clients over TCP connections, counted at least every 30 s.", func(c *traffic.Counts) uint64 { return c.Sent }},
 	{traffic.MetricReceived, "Bytes received from clients over TCP connections, counted at least every 30 s.", func(c *traffic.Counts) uint64 { return c.Received }},
 	{denial.Metric, denial.Help, func(c *traffic.Counts) uint64 { return c.Denied }},
+	{denial.DryRunMetric, denial.DryRunHelp, func(c *traffic.Counts) uint64 { return c.WouldDeny }},
 }
 
 // Families are the totals under Istio's names.

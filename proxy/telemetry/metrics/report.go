@@ -69,6 +69,6 @@ func countsOf(number uint32, c *traffic.Counts) *workloadpb.TrafficCounts {
 	return &workloadpb.TrafficCounts{
 		Series: number, Buckets: buckets, First: first, Milliseconds: c.Milliseconds,
 		Attempts: c.Attempts, Opened: c.Opened, Closed: c.Closed, Sent: c.Sent, Received: c.Received, Denied: c.Denied,
-		Open: c.Open, Interrupted: c.Interrupted,
+		Open: c.Open, Interrupted: c.Interrupted, WouldDeny: c.WouldDeny,
 	}
 }
