@@ -14,8 +14,8 @@ import (
 
 	"go.yaml.in/yaml/v3"
 
-	"isthmus.dev/isthmus/controlplane/telemetry/stat"
 	"isthmus.dev/isthmus/federation"
+	"isthmus.dev/isthmus/mesh/health"
 	"isthmus.dev/isthmus/test/kit/golden"
 )
 
@@ -138,7 +138,7 @@ func TestThresholds(t *testing.T) {
 		t.Fatal(err)
 	}
 	for alert, limit := range map[string]float64{
-		"IsthmusCallsFail": stat.Tolerated, "IsthmusClocksApart": federation.ClocksApart.Seconds(), "IsthmusCatalogueStale": federation.CatalogueQuiet.Seconds(),
+		"IsthmusCallsFail": health.Tolerated, "IsthmusClocksApart": federation.ClocksApart.Seconds(), "IsthmusCatalogueStale": federation.CatalogueQuiet.Seconds(),
 	} {
 		_, rule, _ := strings.Cut(string(text), "alert: "+alert+"\n")
 		rule, _, _ = strings.Cut(rule, "labels:")

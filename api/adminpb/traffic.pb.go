@@ -207,7 +207,7 @@ type Stat struct {
 	Responses uint64   `protobuf:"varint,13,opt,name=responses,proto3" json:"responses,omitempty"`
 	Rejected  uint64   `protobuf:"varint,14,opt,name=rejected,proto3" json:"rejected,omitempty"`
 	Waited    []uint64 `protobuf:"varint,15,rep,packed,name=waited,proto3" json:"waited,omitempty"` // like Calls.took, as this cluster's clients measured it
-	// Failures that only other clusters' clients saw, and that no row has in Calls. Set in one row of a service.
+	// Failures that only other clusters' clients saw. Control planes after 0.8.0 have them in calls instead.
 	RemoteErrors  uint64 `protobuf:"varint,16,opt,name=remote_errors,json=remoteErrors,proto3" json:"remote_errors,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -358,11 +358,14 @@ func (x *Stat) GetRemoteErrors() uint64 {
 // Denials are the requests and connections that the mesh itself denied. They are not errors. A denied request is also in
 // Calls.number; a connection that failed its handshake may not be.
 type Denials struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Denied        uint64                 `protobuf:"varint,1,opt,name=denied,proto3" json:"denied,omitempty"` // by a security policy or by the export
-	RateLimited   uint64                 `protobuf:"varint,2,opt,name=rate_limited,json=rateLimited,proto3" json:"rate_limited,omitempty"`
-	MtlsFailed    uint64                 `protobuf:"varint,3,opt,name=mtls_failed,json=mtlsFailed,proto3" json:"mtls_failed,omitempty"` // connections
-	Causes        []*Denial              `protobuf:"bytes,4,rep,name=causes,proto3" json:"causes,omitempty"`                            // the most frequent ones, most frequent first
+	state       protoimpl.MessageState `protogen:"open.v1"`
+	Denied      uint64                 `protobuf:"varint,1,opt,name=denied,proto3" json:"denied,omitempty"` // by a security policy or by the export
+	RateLimited uint64                 `protobuf:"varint,2,opt,name=rate_limited,json=rateLimited,proto3" json:"rate_limited,omitempty"`
+	MtlsFailed  uint64                 `protobuf:"varint,3,opt,name=mtls_failed,json=mtlsFailed,proto3" json:"mtls_failed,omitempty"` // connections
+	Causes      []*Denial              `protobuf:"bytes,4,rep,name=causes,proto3" json:"causes,omitempty"`                            // the most frequent ones, most frequent first
+	// What dry-run policies would have denied, and its most frequent causes.
+	WouldDeny     uint64    `protobuf:"varint,5,opt,name=would_deny,json=wouldDeny,proto3" json:"would_deny,omitempty"`
+	DryRun        []*Denial `protobuf:"bytes,6,rep,name=dry_run,json=dryRun,proto3" json:"dry_run,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -421,6 +424,20 @@ func (x *Denials) GetMtlsFailed() uint64 {
 func (x *Denials) GetCauses() []*Denial {
 	if x != nil {
 		return x.Causes
+	}
+	return nil
+}
+
+func (x *Denials) GetWouldDeny() uint64 {
+	if x != nil {
+		return x.WouldDeny
+	}
+	return 0
+}
+
+func (x *Denials) GetDryRun() []*Denial {
+	if x != nil {
+		return x.DryRun
 	}
 	return nil
 }
@@ -583,8 +600,10 @@ type Calls struct {
 	// Bytes of TCP connections to and from clients.
 	SentPerSecond     float64 `protobuf:"fixed64,83,opt,name=sent_per_second,json=sentPerSecond,proto3" json:"sent_per_second,omitempty"`
 	ReceivedPerSecond float64 `protobuf:"fixed64,84,opt,name=received_per_second,json=receivedPerSecond,proto3" json:"received_per_second,omitempty"`
-	unknownFields     protoimpl.UnknownFields
-	sizeCache         protoimpl.SizeCache
+	// Errors that are failed connections to a service whose TCP sessions carry data. They degrade it, but do not make it fail.
+	Excused       uint64 `protobuf:"varint,85,opt,name=excused,proto3" json:"excused,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Calls) Reset() {
@@ -676,6 +695,13 @@ func (x *Calls) GetSentPerSecond() float64 {
 func (x *Calls) GetReceivedPerSecond() float64 {
 	if x != nil {
 		return x.ReceivedPerSecond
+	}
+	return 0
+}
+
+func (x *Calls) GetExcused() uint64 {
+	if x != nil {
+		return x.Excused
 	}
 	return 0
 }
@@ -882,7 +908,8 @@ type Edge struct {
 	// Attempts that no server has seen.
 	Lost          *uint64  `protobuf:"varint,9,opt,name=lost,proto3,oneof" json:"lost,omitempty"`
 	AgeSeconds    float64  `protobuf:"fixed64,10,opt,name=age_seconds,json=ageSeconds,proto3" json:"age_seconds,omitempty"`
-	Denials       *Denials `protobuf:"bytes,11,opt,name=denials,proto3" json:"denials,omitempty"` // not set: none were reported
+	Denials       *Denials `protobuf:"bytes,11,opt,name=denials,proto3" json:"denials,omitempty"`                       // not set: none were reported
+	ByServers     bool     `protobuf:"varint,12,opt,name=by_servers,json=byServers,proto3" json:"by_servers,omitempty"` // the count that applies is servers, although callers is set
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -994,6 +1021,13 @@ func (x *Edge) GetDenials() *Denials {
 	return nil
 }
 
+func (x *Edge) GetByServers() bool {
+	if x != nil {
+		return x.ByServers
+	}
+	return false
+}
+
 type Party struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Cluster       string                 `protobuf:"bytes,1,opt,name=cluster,proto3" json:"cluster,omitempty"`
@@ -1101,13 +1135,16 @@ const file_api_adminpb_traffic_proto_rawDesc = "" +
 	"\tresponses\x18\r \x01(\x04R\tresponses\x12\x1a\n" +
 	"\brejected\x18\x0e \x01(\x04R\brejected\x12\x16\n" +
 	"\x06waited\x18\x0f \x03(\x04R\x06waited\x12#\n" +
-	"\rremote_errors\x18\x10 \x01(\x04R\fremoteErrors\"\x97\x01\n" +
+	"\rremote_errors\x18\x10 \x01(\x04R\fremoteErrors\"\xe9\x01\n" +
 	"\aDenials\x12\x16\n" +
 	"\x06denied\x18\x01 \x01(\x04R\x06denied\x12!\n" +
 	"\frate_limited\x18\x02 \x01(\x04R\vrateLimited\x12\x1f\n" +
 	"\vmtls_failed\x18\x03 \x01(\x04R\n" +
 	"mtlsFailed\x120\n" +
-	"\x06causes\x18\x04 \x03(\v2\x18.isthmus.admin.v1.DenialR\x06causes\"\x81\x01\n" +
+	"\x06causes\x18\x04 \x03(\v2\x18.isthmus.admin.v1.DenialR\x06causes\x12\x1d\n" +
+	"\n" +
+	"would_deny\x18\x05 \x01(\x04R\twouldDeny\x121\n" +
+	"\adry_run\x18\x06 \x03(\v2\x18.isthmus.admin.v1.DenialR\x06dryRun\"\x81\x01\n" +
 	"\x06Denial\x12/\n" +
 	"\x06source\x18\x01 \x01(\v2\x17.isthmus.admin.v1.PartyR\x06source\x12\x16\n" +
 	"\x06reason\x18\x02 \x01(\tR\x06reason\x12\x16\n" +
@@ -1118,7 +1155,7 @@ const file_api_adminpb_traffic_proto_rawDesc = "" +
 	"\x04sent\x18\x02 \x01(\x04R\x04sent\x12\x1a\n" +
 	"\breceived\x18\x03 \x01(\x04R\breceived\x12\x17\n" +
 	"\x04open\x18Z \x01(\x04H\x00R\x04open\x88\x01\x01B\a\n" +
-	"\x05_open\"\x94\x02\n" +
+	"\x05_open\"\xae\x02\n" +
 	"\x05Calls\x12\x16\n" +
 	"\x06number\x18\x01 \x01(\x04R\x06number\x12\x16\n" +
 	"\x06errors\x18\x02 \x01(\x04R\x06errors\x12\x1a\n" +
@@ -1129,7 +1166,8 @@ const file_api_adminpb_traffic_proto_rawDesc = "" +
 	"\x04open\x18Q \x01(\x04R\x04open\x12 \n" +
 	"\vinterrupted\x18R \x01(\x04R\vinterrupted\x12&\n" +
 	"\x0fsent_per_second\x18S \x01(\x01R\rsentPerSecond\x12.\n" +
-	"\x13received_per_second\x18T \x01(\x01R\x11receivedPerSecond\"\x90\x02\n" +
+	"\x13received_per_second\x18T \x01(\x01R\x11receivedPerSecond\x12\x18\n" +
+	"\aexcused\x18U \x01(\x04R\aexcused\"\x90\x02\n" +
 	"\fEdgesRequest\x12\x1c\n" +
 	"\tnamespace\x18\x01 \x01(\tR\tnamespace\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x1b\n" +
@@ -1148,7 +1186,7 @@ const file_api_adminpb_traffic_proto_rawDesc = "" +
 	"\x05edges\x18\x01 \x03(\v2\x16.isthmus.admin.v1.EdgeR\x05edges\x12\x17\n" +
 	"\aspan_ms\x18\x02 \x01(\x03R\x06spanMs\x12\x12\n" +
 	"\x04rest\x18P \x01(\rR\x04rest\x12\x18\n" +
-	"\awarning\x18Z \x01(\tR\awarning\"\xd5\x03\n" +
+	"\awarning\x18Z \x01(\tR\awarning\"\xf4\x03\n" +
 	"\x04Edge\x12/\n" +
 	"\x06source\x18\x01 \x01(\v2\x17.isthmus.admin.v1.PartyR\x06source\x129\n" +
 	"\vdestination\x18\x02 \x01(\v2\x17.isthmus.admin.v1.PartyR\vdestination\x12+\n" +
@@ -1162,7 +1200,9 @@ const file_api_adminpb_traffic_proto_rawDesc = "" +
 	"\vage_seconds\x18\n" +
 	" \x01(\x01R\n" +
 	"ageSeconds\x123\n" +
-	"\adenials\x18\v \x01(\v2\x19.isthmus.admin.v1.DenialsR\adenialsB\a\n" +
+	"\adenials\x18\v \x01(\v2\x19.isthmus.admin.v1.DenialsR\adenials\x12\x1d\n" +
+	"\n" +
+	"by_servers\x18\f \x01(\bR\tbyServersB\a\n" +
 	"\x05_mtlsB\a\n" +
 	"\x05_lost\"y\n" +
 	"\x05Party\x12\x18\n" +
@@ -1205,18 +1245,19 @@ var file_api_adminpb_traffic_proto_depIdxs = []int32{
 	5,  // 3: isthmus.admin.v1.Stat.passed:type_name -> isthmus.admin.v1.Passed
 	3,  // 4: isthmus.admin.v1.Stat.denials:type_name -> isthmus.admin.v1.Denials
 	4,  // 5: isthmus.admin.v1.Denials.causes:type_name -> isthmus.admin.v1.Denial
-	10, // 6: isthmus.admin.v1.Denial.source:type_name -> isthmus.admin.v1.Party
-	9,  // 7: isthmus.admin.v1.EdgesResponse.edges:type_name -> isthmus.admin.v1.Edge
-	10, // 8: isthmus.admin.v1.Edge.source:type_name -> isthmus.admin.v1.Party
-	10, // 9: isthmus.admin.v1.Edge.destination:type_name -> isthmus.admin.v1.Party
-	6,  // 10: isthmus.admin.v1.Edge.callers:type_name -> isthmus.admin.v1.Calls
-	6,  // 11: isthmus.admin.v1.Edge.servers:type_name -> isthmus.admin.v1.Calls
-	3,  // 12: isthmus.admin.v1.Edge.denials:type_name -> isthmus.admin.v1.Denials
-	13, // [13:13] is the sub-list for method output_type
-	13, // [13:13] is the sub-list for method input_type
-	13, // [13:13] is the sub-list for extension type_name
-	13, // [13:13] is the sub-list for extension extendee
-	0,  // [0:13] is the sub-list for field type_name
+	4,  // 6: isthmus.admin.v1.Denials.dry_run:type_name -> isthmus.admin.v1.Denial
+	10, // 7: isthmus.admin.v1.Denial.source:type_name -> isthmus.admin.v1.Party
+	9,  // 8: isthmus.admin.v1.EdgesResponse.edges:type_name -> isthmus.admin.v1.Edge
+	10, // 9: isthmus.admin.v1.Edge.source:type_name -> isthmus.admin.v1.Party
+	10, // 10: isthmus.admin.v1.Edge.destination:type_name -> isthmus.admin.v1.Party
+	6,  // 11: isthmus.admin.v1.Edge.callers:type_name -> isthmus.admin.v1.Calls
+	6,  // 12: isthmus.admin.v1.Edge.servers:type_name -> isthmus.admin.v1.Calls
+	3,  // 13: isthmus.admin.v1.Edge.denials:type_name -> isthmus.admin.v1.Denials
+	14, // [14:14] is the sub-list for method output_type
+	14, // [14:14] is the sub-list for method input_type
+	14, // [14:14] is the sub-list for extension type_name
+	14, // [14:14] is the sub-list for extension extendee
+	0,  // [0:14] is the sub-list for field type_name
 }
 
 func init() { file_api_adminpb_traffic_proto_init() }

@@ -14,6 +14,9 @@ type deniedDoc struct {
 	RateLimited *uint64     `json:"rateLimited"`
 	MTLSFailed  *uint64     `json:"mtlsFailed"`
 	Denials     []denialDoc `json:"denials,omitempty"` // the most frequent causes
+	// WouldDeny and DryRun are the same for dry-run policies.
+	WouldDeny uint64      `json:"wouldDeny,omitempty"`
+	DryRun    []denialDoc `json:"dryRunDenials,omitempty"`
 }
 
 type denialDoc struct {
@@ -24,11 +27,13 @@ type denialDoc struct {
 }
 
 func docOfDenials(d *adminpb.Denials) deniedDoc {
-	doc := deniedDoc{Denied: new(d.GetDenied()), RateLimited: new(d.GetRateLimited()), MTLSFailed: new(d.GetMtlsFailed())}
-	for _, c := range d.GetCauses() {
-		doc.Denials = append(doc.Denials, denialDoc{docOfSource(c.GetSource()), c.GetReason(), terminal.Optional(c.GetPolicy()), c.GetNumber()})
+	cause := func(c *adminpb.Denial) denialDoc {
+		return denialDoc{docOfSource(c.GetSource()), c.GetReason(), terminal.Optional(c.GetPolicy()), c.GetNumber()}
 	}
-	return doc
+	return deniedDoc{
+		new(d.GetDenied()), new(d.GetRateLimited()), new(d.GetMtlsFailed()), terminal.Map(d.GetCauses(), cause),
+		d.GetWouldDeny(), terminal.Map(d.GetDryRun(), cause),
+	}
 }
 
 func docOfSource(p *adminpb.Party) sourceDoc {
@@ -57,20 +62,24 @@ func anyDenied[D interface{ total() uint64 }](docs []D) bool {
 	return slices.ContainsFunc(docs, func(d D) bool { return d.total() > 0 })
 }
 
-// printDenials prints the causes below a table, if there are any. of returns a row's destination and its denials.
-func printDenials[D interface{ total() uint64 }](p *terminal.Printer, docs []D, of func(D) (string, []denialDoc)) {
-	if !anyDenied(docs) {
-		return
-	}
-	grid := terminal.NewGrid("DENIED AT", "CALLER", "IDENTITY", "COUNT", "REASON", "POLICY")
-	for _, doc := range docs {
-		at, denials := of(doc)
-		for _, d := range denials {
-			caller := cmp.Or(path(d.Source.Cluster, d.Source.Namespace, d.Source.Workload), "unknown")
-			grid.Cells(terminal.Cell{Text: at}, terminal.Cell{Text: caller}, terminal.Cell{Text: terminal.Value(d.Source.Principal)},
-				terminal.Cell{Text: terminal.OrNone(&d.Count, "%d")}, terminal.Cell{Text: d.Reason}, terminal.Cell{Text: terminal.Value(d.Policy)})
+// printDenials prints the causes below a table, real ones and those of dry runs. of returns a row's destination and its denials.
+func printDenials[D any](p *terminal.Printer, docs []D, of func(D) (string, deniedDoc)) {
+	table := func(title string, list func(deniedDoc) []denialDoc) {
+		grid, empty := terminal.NewGrid(title, "CALLER", "IDENTITY", "COUNT", "REASON", "POLICY"), true
+		for _, doc := range docs {
+			at, denials := of(doc)
+			for _, d := range list(denials) {
+				caller := cmp.Or(path(d.Source.Cluster, d.Source.Namespace, d.Source.Workload), "unknown")
+				grid.Cells(terminal.Cell{Text: at}, terminal.Cell{Text: caller}, terminal.Cell{Text: terminal.Value(d.Source.Principal)},
+					terminal.Cell{Text: terminal.OrNone(&d.Count, "%d")}, terminal.Cell{Text: d.Reason}, terminal.Cell{Text: terminal.Value(d.Policy)})
+				empty = false
+			}
+		}
+		if !empty {
+			p.Printf("\n")
+			grid.Print(p, "")
 		}
 	}
-	p.Printf("\n")
-	grid.Print(p, "")
+	table("DENIED AT", func(d deniedDoc) []denialDoc { return d.Denials })
+	table("DRY RUN WOULD DENY AT", func(d deniedDoc) []denialDoc { return d.DryRun })
 }

@@ -1,6 +1,7 @@
 package observe
 
 import (
+	"cmp"
 	"context"
 	"slices"
 	"strings"
@@ -8,6 +9,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"isthmus.dev/isthmus/api/adminjson"
 	"isthmus.dev/isthmus/api/adminpb"
 	"isthmus.dev/isthmus/api/rpc/adminrpc"
 	"isthmus.dev/isthmus/cli/command"
@@ -64,6 +66,8 @@ each request:
   DENIED     calls that the mesh denied; shown with their causes, if there are any
   OPEN       connections and streams that are open now; a new one appears within 30 seconds
   BYTES/S    bytes of TCP connections, in both directions
+
+A further table lists what dry-run policies would have denied.
 
 RECEIVED can exceed ATTEMPTS if a client's sidecar was killed before it reported its last two
 seconds of traffic. "-" means unknown: other clusters report totals per service, not per workload.
@@ -123,12 +127,9 @@ func docOfEdge(e *adminpb.Edge) edgeDoc {
 		Destination: destinationDoc{terminal.Optional(to.GetCluster()), terminal.Optional(e.GetServiceNamespace()), terminal.Optional(e.GetService()), terminal.Optional(to.GetWorkload())},
 		Protocol:    e.GetProtocol(), MTLS: e.Mtls, LostBetween: e.Lost, AgeSeconds: e.GetAgeSeconds(), deniedDoc: docOfDenials(e.GetDenials()),
 	}
-	calls := e.GetCallers()
-	if calls == nil {
-		calls = e.GetServers()
-	}
-	doc.Requests, doc.Errors, doc.Attempts, doc.P99Ms = calls.GetNumber(), calls.GetErrors(), calls.GetAttempts(), quantile(calls, 0.99)
-	doc.sessionsDoc = docOfSessions(calls)
+	calls := adminjson.CallsOfEdge(e)
+	doc.Requests, doc.Errors, doc.Attempts = calls.Number, calls.Errors, cmp.Or(e.GetCallers(), e.GetServers()).GetAttempts()
+	doc.P99Ms, doc.sessionsDoc = calls.Waited.Or(calls.Took).Quantile(0.99), docOfSessions(&calls)
 	if e.GetServers() != nil {
 		doc.Received = &e.GetServers().Number
 	}
@@ -187,9 +188,9 @@ func printEdgeGrid(p *terminal.Printer, docs []edgeDoc) {
 		grid.Cells(row...)
 	}
 	grid.Print(p, "no traffic")
-	printDenials(p, docs, func(d edgeDoc) (string, []denialDoc) {
+	printDenials(p, docs, func(d edgeDoc) (string, deniedDoc) {
 		to := d.Destination
-		return path(to.Cluster, to.Namespace, to.Service, to.Workload), d.Denials
+		return path(to.Cluster, to.Namespace, to.Service, to.Workload), d.deniedDoc
 	})
 }
 

@@ -5,8 +5,8 @@ import (
 	"math"
 	"slices"
 
-	"isthmus.dev/isthmus/api/adminpb"
 	"isthmus.dev/isthmus/internal/terminal"
+	"isthmus.dev/isthmus/mesh/health"
 )
 
 // sessionsDoc describes the long connections and streams of a row. Unknown is null.
@@ -17,11 +17,8 @@ type sessionsDoc struct {
 	ReceivedRate *float64 `json:"receivedBytesPerSecond"`
 }
 
-func docOfSessions(c *adminpb.Calls) sessionsDoc {
-	if c == nil {
-		return sessionsDoc{}
-	}
-	return sessionsDoc{&c.Open, &c.Interrupted, &c.SentPerSecond, &c.ReceivedPerSecond}
+func docOfSessions(c *health.Calls) sessionsDoc {
+	return sessionsDoc{new(c.Open), new(c.Interrupted), new(float64(c.Sent) / health.Milli), new(float64(c.Received) / health.Milli)}
 }
 
 func (d sessionsDoc) byteRate() float64 {

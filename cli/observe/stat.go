@@ -11,12 +11,12 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"isthmus.dev/isthmus/api/adminjson"
 	"isthmus.dev/isthmus/api/adminpb"
 	"isthmus.dev/isthmus/cli/command"
 	"isthmus.dev/isthmus/internal/exit"
 	"isthmus.dev/isthmus/internal/terminal"
 	"isthmus.dev/isthmus/mesh/health"
-	"isthmus.dev/isthmus/mesh/traffic"
 )
 
 // statKinds are by what calls are added up.
@@ -51,6 +51,8 @@ type statDoc struct {
 	Rule   string `json:"rule,omitempty"`
 	// Connections are those through the cluster's gateways.
 	Connections *connectionsDoc `json:"connections,omitempty"`
+
+	health health.State
 }
 
 // connectionsDoc is what gateways have passed. Bytes are those of connections that have ended.
@@ -108,11 +110,13 @@ func newStat(g *command.Globals) *cobra.Command {
 As in kubectl, you can write svc for service, deploy for workload, and TYPE/NAME.
 
 Each request counts once: at the client's sidecar if the client is in this cluster, otherwise at the
-server's sidecar. If none of another cluster's requests reached this cluster, the table shows the
-count that the client's cluster reported. ATTEMPTS includes retries. A TCP connection is counted
-when it closes. Latency is measured at the server, so it excludes network time. If the server
-reports no latency, the client's measurement is used. -o wide adds the p99 latency that this
-cluster's clients saw, and the share of 4xx responses that its proxies counted.
+server's sidecar. If another cluster's clients saw a different outcome than the server, the table
+shows their count. SUCCESS is the share that neither failed nor was denied. ATTEMPTS includes
+retries. A TCP connection is counted when it closes.
+
+Latency is measured at the server, so it excludes network time. If the server reports no latency,
+the client's measurement is used. -o wide adds the p99 latency that this cluster's clients saw, and
+the share of 4xx responses that its proxies counted.
 
 RPS is the current request rate. It ignores any part of the window before traffic began, and is 0
 once traffic stops. With --window 3m or more, RPS is instead the mean over the window. A row without
@@ -124,7 +128,8 @@ OPEN counts the TCP connections, WebSockets and streams that are open now; a new
 that the mesh cut, and lowers SUCCESS. These columns appear only if they have values.
 
 DENIED appears when the mesh has denied calls: by a policy, by a rate limit, or because mTLS failed.
-A second table then names the clients and the policies. Denials do not lower SUCCESS.
+A second table then names the clients and the policies. A third lists what dry-run policies would
+have denied; those calls were served.
 
 With --why, 'isthmus stat service NAME' adds two tables: the service's failures by cause, cluster
 and version, and its outbound calls. A failing call is followed by the failing calls of the service
@@ -214,30 +219,25 @@ func readStats(ctx context.Context, cp command.Client, request *adminpb.StatRequ
 
 func docOfStat(kind string, s *adminpb.Stat, seconds float64) statDoc {
 	doc := statDoc{Kind: kind, Name: s.GetName(), Namespace: s.GetNamespace(), Cluster: terminal.Optional(s.GetCluster()), WindowSeconds: seconds, State: s.GetState(), Object: s.GetObject(), Rule: s.GetRule()}
-	calls := s.GetCalls()
-	if calls == nil {
+	if s.GetCalls() == nil {
 		return doc
 	}
+	calls := adminjson.CallsOfStat(s)
 	doc.Requests, doc.Errors, doc.Attempts, doc.AgeSeconds = &calls.Number, &calls.Errors, &calls.Attempts, &s.AgeSeconds
 	if kind == "route" || kind == "gateway" {
 		doc.Attempts = nil // of these nobody counts them
 	} else {
-		doc.deniedDoc, doc.sessionsDoc = docOfDenials(s.GetDenials()), docOfSessions(calls)
+		doc.deniedDoc, doc.sessionsDoc = docOfDenials(s.GetDenials()), docOfSessions(&calls)
 	}
 	if p := s.GetPassed(); p != nil {
 		doc.Connections = &connectionsDoc{p.Open, p.GetOpened(), calls.Number - calls.Errors, calls.Errors, p.GetSent(), p.GetReceived()}
 	}
 	if seconds > 0 {
-		doc.RPS = &calls.PerSecond
+		doc.RPS = new(calls.PerSecond())
 	}
-	if calls.Number > 0 {
-		doc.SuccessRate = new(1 - float64(calls.Errors+calls.Interrupted)/float64(calls.Number))
-	}
-	doc.P50Ms, doc.P95Ms, doc.P99Ms = quantile(calls, 0.50), quantile(calls, 0.95), quantile(calls, 0.99)
-	doc.ClientP99Ms = quantile(&adminpb.Calls{Took: s.GetWaited()}, 0.99)
-	if s.GetResponses() > 0 {
-		doc.Rate4xx = new(float64(s.GetRejected()) / float64(s.GetResponses()))
-	}
+	took := calls.Latency()
+	doc.P50Ms, doc.P95Ms, doc.P99Ms = took.Quantile(0.50), took.Quantile(0.95), took.Quantile(0.99)
+	doc.SuccessRate, doc.Rate4xx, doc.ClientP99Ms, doc.health = calls.SuccessRate(), calls.Rate4xx(), calls.Waited.Quantile(0.99), calls.State()
 	switch {
 	case s.GetByCallers() && s.GetByServers():
 		doc.CountedBy = new("both")
@@ -251,24 +251,14 @@ func docOfStat(kind string, s *adminpb.Stat, seconds float64) statDoc {
 	return doc
 }
 
-// quantile is nil where it is not known how long calls took.
-func quantile(calls *adminpb.Calls, q float64) *float64 {
-	var c traffic.Counts
-	copy(c.Buckets[:], calls.GetTook())
-	if ms, ok := c.Quantile(q); ok {
-		return &ms
-	}
-	return nil
-}
-
 func printStats(p *terminal.Printer, docs []statDoc) error { return p.Print(statView(docs)) }
 
 func statView(docs []statDoc) terminal.View {
 	names := terminal.Map(docs, func(d statDoc) string { return strings.TrimSuffix(d.Kind+"/"+d.Name+"/"+d.Rule, "/") })
 	return terminal.View{Doc: terminal.NewList("StatList", docs), Names: slices.Compact(names), Text: func(p *terminal.Printer) {
 		statGrid(docs, p.Format == terminal.Wide).Print(p, "no traffic and no services")
-		printDenials(p, docs, func(d statDoc) (string, []denialDoc) {
-			return path(d.Cluster, terminal.Optional(d.Namespace), &d.Name), d.Denials
+		printDenials(p, docs, func(d statDoc) (string, deniedDoc) {
+			return path(d.Cluster, terminal.Optional(d.Namespace), &d.Name), d.deniedDoc
 		})
 	}}
 }
@@ -324,9 +314,7 @@ func statGrid(docs []statDoc, wide bool) *terminal.Grid {
 		rate, color := "", terminal.Plain
 		if d.SuccessRate != nil {
 			rate = terminal.Percent(math.Floor(10_000**d.SuccessRate) / 10_000) // 100 % is said of nothing less
-			inSession := terminal.Value(d.Open) > 0 && terminal.Value(d.SentRate)+terminal.Value(d.ReceivedRate) > 0 && d.P50Ms == nil
-			calls := health.Calls{Number: *d.Requests, Errors: *d.Errors, Interrupted: terminal.Value(d.Interrupted), InSession: inSession}
-			color = map[health.State]terminal.Color{health.Failing: terminal.Red, health.Degraded: terminal.Yellow}[calls.State()]
+			color = map[health.State]terminal.Color{health.Failing: terminal.Red, health.Denying: terminal.Red, health.Degraded: terminal.Yellow}[d.health]
 		}
 		row := []terminal.Cell{{Text: d.Namespace}, {Text: d.Name}, {Text: terminal.OrNone(d.Cluster, "%s")}, {Text: terminal.OrNone(d.Requests, "%d")}, {Text: terminal.OrNone(d.RPS, "%.1f")},
 			{Text: rate, Color: color}, {Text: terminal.OrNone(d.Attempts, "%d")}, {Text: milliseconds(d.P50Ms)}, {Text: milliseconds(d.P95Ms)}, {Text: milliseconds(d.P99Ms)}, freshness(d)}

@@ -6,7 +6,6 @@ import (
 
 	"isthmus.dev/isthmus/controlplane/checks/problems"
 	"isthmus.dev/isthmus/controlplane/telemetry/stat"
-	"isthmus.dev/isthmus/mesh"
 )
 
 // question is what of all that was counted somebody wants to have added up.
@@ -33,7 +32,6 @@ type sums struct {
 	index *stat.Diagnosis
 
 	failing []problems.Destination
-	remote  map[stat.Service]map[mesh.ClusterName]uint64 // see problems.Remote
 
 	warning string // see telemetry.Window
 }

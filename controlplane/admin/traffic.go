@@ -6,6 +6,7 @@ import (
 	"context"
 	"fmt"
 	"io"
+	"slices"
 	"strings"
 	"time"
 
@@ -13,12 +14,13 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
+	"isthmus.dev/isthmus/api/adminjson"
 	"isthmus.dev/isthmus/api/adminpb"
 	"isthmus.dev/isthmus/api/workloadpb"
-	"isthmus.dev/isthmus/controlplane/checks/problems"
 	"isthmus.dev/isthmus/controlplane/telemetry"
 	"isthmus.dev/isthmus/controlplane/telemetry/stat"
 	"isthmus.dev/isthmus/controlplane/world"
+	"isthmus.dev/isthmus/federation/observe"
 	"isthmus.dev/isthmus/internal/hint"
 	"isthmus.dev/isthmus/mesh"
 	"isthmus.dev/isthmus/mesh/health"
@@ -94,20 +96,12 @@ func (s *meshServer) Stat(ctx context.Context, r *adminpb.StatRequest) (*adminpb
 	}
 	sums := s.sums.get(time.Now(), question{at: r.GetAtUnixMs(), window: window, kind: kind, within: within}, func(now time.Time) (sums, int) {
 		now = m.asOf(now)
-		seen := stat.Seen{Now: now, Window: m.traffic.Window(now, window), Apart: apart}
+		seen := stat.Seen{Now: now, Window: m.traffic.Window(now, window), Apart: apart, Reported: s.reported(m, window, now)}
 		if within != "" {
 			seen.Window = seen.Window.Only(func(row *telemetry.Row) bool { return stat.ServiceOf(row.Service).Namespace == within })
+			seen.Reported = slices.DeleteFunc(seen.Reported, func(row observe.Row) bool { return stat.ServiceOf(row.Service).Namespace != within })
 		}
-		reported, told, self := s.reported(m, window, now), false, seen.Window.Self
-		seen.Window = seen.Window.Only(func(row *telemetry.Row) bool { // saves a pass over all rows if no remote client has failed
-			told = told || row.Reporter == traffic.Source && row.From != self && row.Failed()
-			return true
-		})
-		out := sums{span: seen.Window.Span, warning: seen.Window.Warning, rows: stat.Of(seen, kind, known)}
-		if kind == stat.Services && (told || len(reported) > 0) {
-			out.remote = problems.Remote(seen.Window, reported)
-		}
-		return out, seen.Window.Most
+		return sums{span: seen.Window.Span, warning: seen.Window.Warning, rows: stat.Of(seen, kind, known)}, seen.Window.Most
 	})
 	out := &adminpb.StatResponse{SpanMs: sums.span.Milliseconds(), Warning: sums.warning}
 	for i := range sums.rows {
@@ -115,27 +109,21 @@ func (s *meshServer) Stat(ctx context.Context, r *adminpb.StatRequest) (*adminpb
 		if ns != "" && row.Namespace != ns || r.GetName() != "" && row.Name != r.GetName() || r.GetIn() != "" && string(row.Cluster) != r.GetIn() {
 			continue
 		}
-		one := newStat(row)
-		if last := len(out.Stats) - 1; last < 0 || out.Stats[last].GetNamespace() != row.Namespace || out.Stats[last].GetName() != row.Name {
-			for _, n := range sums.remote[stat.Service{Namespace: row.Namespace, Name: row.Name}] {
-				one.RemoteErrors += n
-			}
-		}
-		out.Stats = append(out.Stats, one)
+		out.Stats = append(out.Stats, newStat(row))
 	}
 	return out, nil
 }
 
 func newStat(row *stat.Row) *adminpb.Stat {
 	out := &adminpb.Stat{
-		Namespace: row.Namespace, Name: row.Name, Cluster: string(row.Cluster), Calls: newCalls(row.Calls), ByCallers: row.Callers, ByServers: row.Servers,
+		Namespace: row.Namespace, Name: row.Name, Cluster: string(row.Cluster), Calls: adminjson.CallsMessage(row.Calls), ByCallers: row.Callers, ByServers: row.Servers,
 		AgeSeconds: row.Age.Seconds(), State: string(row.State), Denials: row.Denials.Message(),
 	}
-	if row.Waited != nil {
-		out.Waited = row.Waited[:]
-	}
-	if row.Calls != nil {
-		out.Responses, out.Rejected = row.Calls.Responses()
+	if c := row.Calls; c != nil {
+		out.Responses, out.Rejected = c.Responses, c.Rejected
+		if c.Waited != (health.Latency{}) {
+			out.Waited = c.Waited[:]
+		}
 	}
 	return out
 }
@@ -270,6 +258,7 @@ func (s *meshServer) Edges(r *adminpb.EdgesRequest, stream grpc.ServerStreamingS
 	choice := stat.Choice{In: mesh.ClusterName(r.GetIn()), Namespace: r.GetNamespace(), Name: r.GetName(), Hops: int(min(r.GetHops(), mostHops))}
 	sums := s.sums.get(time.Now(), question{at: r.GetAtUnixMs(), window: window, level: level, choice: choice}, func(now time.Time) (sums, int) {
 		seen := stat.Look(m.traffic, m.asOf(now), window, apart)
+		seen.Reported = s.reported(m, window, now)
 		return sums{span: seen.Window.Span, warning: seen.Window.Warning, edges: choice.Edges(seen, level)}, seen.Window.Most
 	})
 	choice.Busiest = int(r.GetBusiest())
@@ -297,8 +286,8 @@ func (s *meshServer) Edges(r *adminpb.EdgesRequest, stream grpc.ServerStreamingS
 		}
 		out.Edges = append(out.Edges, &adminpb.Edge{
 			Source: party(e.Source), Destination: party(e.Destination), ServiceNamespace: e.Service.Namespace, Service: e.Service.Name,
-			Protocol: string(e.Protocol), Mtls: e.MTLS, Callers: newCalls(e.Callers), Servers: newCalls(e.Servers), Lost: e.Lost, AgeSeconds: e.Age.Seconds(),
-			Denials: e.Denials.Message(),
+			Protocol: string(e.Protocol), Mtls: e.MTLS, Callers: adminjson.CallsMessage(e.Callers), Servers: adminjson.CallsMessage(e.Servers), Lost: e.Lost, AgeSeconds: e.Age.Seconds(),
+			Denials: e.Denials.Message(), ByServers: e.ByServers && e.Callers != nil,
 		})
 	}
 	return stream.Send(out)
@@ -309,18 +298,6 @@ const edgesAtOnce = 500
 
 // mostHops from a service are looked at: from there on it is most of a mesh.
 const mostHops = 10
-
-// newCalls is nil for what is unknown.
-func newCalls(c *stat.Calls) *adminpb.Calls {
-	if c == nil {
-		return nil
-	}
-	sent, received := c.BytesPerSecond()
-	return &adminpb.Calls{
-		Number: c.Number, Errors: c.Errors, Attempts: c.Attempts, Took: c.Took[:], PerSecond: c.PerSecond(),
-		Open: c.Open, Interrupted: c.Interrupted, SentPerSecond: sent, ReceivedPerSecond: received,
-	}
-}
 
 // checkTraffic looks at whether this cluster's proxies tell what they count. heard is when one last did; zero: never.
 func checkTraffic(proxies []*adminpb.Proxy, now, heard time.Time) health.Check {

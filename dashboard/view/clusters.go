@@ -60,14 +60,12 @@ func MapOf(members *adminpb.ListClustersResponse, calls *adminpb.StatResponse, e
 		c.Condition, c.Health = ConditionOf(m)
 		all := []Health{c.Health}
 		for _, s := range stats[m.GetName()] {
-			var one sum
-			one.addStat(s)
-			one.denials = denials{} // a policy says nothing about a cluster
-			c.Calls = one.shown()
+			var state Health
+			c.Calls, state = ofStats(s)
 			if s.GetCalls() != nil {
 				c.AgeSeconds = new(tens(s.GetAgeSeconds()))
 			}
-			all = append(all, healthOf(c.Calls))
+			all = append(all, state)
 			if s.GetState() == "stale" {
 				all = append(all, Stale)
 			}

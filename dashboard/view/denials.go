@@ -7,21 +7,8 @@ import (
 	"isthmus.dev/isthmus/api/adminpb"
 )
 
-// denials counts the calls that the mesh itself denied. They are not errors.
-type denials struct {
-	Denied      uint64 `json:"denied,omitempty"` // by a security policy or by the export
-	RateLimited uint64 `json:"rateLimited,omitempty"`
-	MTLSFailed  uint64 `json:"mtlsFailed,omitempty"`
-}
-
-func (d *denials) deny(more *adminpb.Denials) {
-	d.Denied += more.GetDenied()
-	d.RateLimited += more.GetRateLimited()
-	d.MTLSFailed += more.GetMtlsFailed()
-}
-
-// denialCause is one client's calls to a service that were denied for one reason.
-type denialCause struct {
+// Denial is one client's calls to a service that were denied for one reason.
+type Denial struct {
 	Cluster   string `json:"cluster"` // empty: the client has no identity, or is hidden
 	Namespace string `json:"namespace"`
 	Workload  string `json:"workload"`
@@ -33,15 +20,15 @@ type denialCause struct {
 }
 
 // causesOf returns the denials of a service, most frequent first. It adds up the service's workloads.
-func causesOf(namespace, name string, edges *adminpb.EdgesResponse) []denialCause {
-	out, places := []denialCause{}, map[denialCause]int{}
+func causesOf(namespace, name string, edges *adminpb.EdgesResponse, list func(*adminpb.Denials) []*adminpb.Denial) []Denial {
+	out, places := []Denial{}, map[Denial]int{}
 	for _, e := range edges.GetEdges() {
 		if e.GetServiceNamespace() != namespace || e.GetService() != name {
 			continue
 		}
-		for _, c := range e.GetDenials().GetCauses() {
+		for _, c := range list(e.GetDenials()) {
 			from := c.GetSource()
-			key := denialCause{
+			key := Denial{
 				Cluster: from.GetCluster(), Namespace: from.GetNamespace(), Workload: from.GetWorkload(), Principal: from.GetPrincipal(),
 				At: e.GetDestination().GetCluster(), Reason: c.GetReason(), Policy: c.GetPolicy(),
 			}
@@ -51,6 +38,6 @@ func causesOf(namespace, name string, edges *adminpb.EdgesResponse) []denialCaus
 			out[places[key]].Count += c.GetNumber()
 		}
 	}
-	slices.SortStableFunc(out, func(a, b denialCause) int { return cmp.Compare(b.Count, a.Count) })
+	slices.SortStableFunc(out, func(a, b Denial) int { return cmp.Compare(b.Count, a.Count) })
 	return out
 }

@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"isthmus.dev/isthmus/api/adminpb"
+	"isthmus.dev/isthmus/mesh/health"
 )
 
 // mostNodes limits the size of a graph.
@@ -38,7 +39,7 @@ type Node struct {
 	RPS       float64 `json:"rps"` // of calls to it that are on the map
 	Healthy   *uint32 `json:"healthy"`
 	Total     *uint32 `json:"total"`
-	sessions
+	Sessions
 }
 
 // nodes are those of a graph, by ID.
@@ -116,21 +117,15 @@ func GraphOf(edges *adminpb.EdgesResponse, known Services, in string, missed *ad
 	}
 	gone := func(place string) bool { return found[place].Health == Down }
 	roads, rest := all.roads(mostRoads, gone)
-	every, _ := all.roads(len(all), gone) // a node's rate includes the edges that are not drawn
-	for _, r := range every {
-		to := found[r.To]
-		to.RPS += r.RPS
-		to.sessions = sessions{to.Open + r.Open, to.Interrupted + r.Interrupted, to.BytesPerSecond + r.BytesPerSecond}
-	}
-	// A node is judged by all of its calls, as its row is.
-	whole := map[string]*sum{}
+	// A node has all of its calls, as its row does, also those of edges that are not drawn.
+	whole := map[string]*health.Calls{}
 	for _, s := range all {
-		whole[s.to] = cmp.Or(whole[s.to], &sum{})
-		whole[s.to].add(&s.calls.Calls)
-		whole[s.to].deny(&adminpb.Denials{Denied: s.calls.Denied, RateLimited: s.calls.RateLimited, MtlsFailed: s.calls.MTLSFailed})
+		whole[s.to] = cmp.Or(whole[s.to], &health.Calls{})
+		whole[s.to].Add(&s.calls)
 	}
 	for id, calls := range whole {
-		found[id].Health = worst(cmp.Or(found[id].Health, Well), healthOf(calls.shown()))
+		to := found[id]
+		to.RPS, to.Sessions, to.Health = calls.PerSecond(), shown(calls).Sessions, worst(cmp.Or(to.Health, Well), Health(calls.State()))
 	}
 	out := Graph{Nodes: []Node{}, Rest: rest + int(edges.GetRest())}
 	for _, n := range found {

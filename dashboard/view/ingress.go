@@ -1,6 +1,10 @@
 package view
 
-import "isthmus.dev/isthmus/api/adminpb"
+import (
+	"cmp"
+
+	"isthmus.dev/isthmus/api/adminpb"
+)
 
 // Ingress is the traffic of a cluster's ingress and egress gateways.
 type Ingress struct {
@@ -18,13 +22,9 @@ type ingressGateway struct {
 func IngressOf(r *adminpb.StatResponse) Ingress {
 	out := Ingress{[]ingressGateway{}}
 	for _, s := range r.GetStats() {
-		var one sum
-		one.addStat(s)
-		state := map[string]Health{"disconnected": Down, "no route": Failing}[s.GetState()]
-		g := ingressGateway{s.GetNamespace(), s.GetName(), state, one.shown()}
-		if g.Health == "" {
-			g.Health = healthOf(g.Calls)
-		}
+		calls, state := ofStats(s)
+		state = cmp.Or(map[string]Health{"disconnected": Down, "no route": Failing}[s.GetState()], state)
+		g := ingressGateway{s.GetNamespace(), s.GetName(), state, calls}
 		out.Items = append(out.Items, g)
 	}
 	return out

@@ -13,14 +13,12 @@ func TestHealthRestsOnErrorsThatClientsSaw(t *testing.T) {
 	}{
 		"sessions were cut":                 {&adminpb.Calls{Number: 3, Interrupted: 3}, Degraded},
 		"and opened again":                  {&adminpb.Calls{Number: 3, Interrupted: 3, Open: 3, SentPerSecond: 9}, Degraded},
-		"one member of three is absent":     {&adminpb.Calls{Number: 1723, Errors: 1723, Open: 2, SentPerSecond: 9}, Degraded},
+		"one member of three is absent":     {&adminpb.Calls{Number: 1723, Errors: 1723, Excused: 1723, Open: 2, SentPerSecond: 9}, Degraded},
 		"sessions hang, and connects fail":  {&adminpb.Calls{Number: 6, Errors: 3, Open: 3}, Failing},
 		"requests fail beside a connection": {&adminpb.Calls{Number: 6, Errors: 3, Open: 1, SentPerSecond: 9, Took: []uint64{3}}, Failing},
 		"a rare failure":                    {&adminpb.Calls{Number: 1000, Errors: 1}, Well},
 	} {
-		var all sum
-		all.add(c.calls)
-		if got := healthOf(all.shown()); got != c.want {
+		if _, got := ofStats(&adminpb.Stat{Calls: c.calls}); got != c.want {
 			t.Errorf("%s: got %s, want %s", name, got, c.want)
 		}
 	}

@@ -4,7 +4,9 @@ import (
 	"cmp"
 	"slices"
 
+	"isthmus.dev/isthmus/api/adminjson"
 	"isthmus.dev/isthmus/api/adminpb"
+	"isthmus.dev/isthmus/mesh/health"
 )
 
 // Road is all calls from one place of the map to another, or within one. A place is a cluster by its name, a region as "region/NAME", or a
@@ -23,8 +25,8 @@ type Road struct {
 	Received *uint64 `json:"received"`
 	Refused  *uint64 `json:"refused"` // errors that servers have answered with
 	Where    Where   `json:"where"`
-	denials
-	sessions
+	Denials
+	Sessions
 }
 
 // Where is what part of the way failing calls did not get over.
@@ -42,7 +44,7 @@ const (
 // stretch is a road while it is added up.
 type stretch struct {
 	from, to                     string
-	calls                        sum
+	calls                        health.Calls
 	attempts, received, refused  uint64
 	lost                         *uint64
 	byCallers, byServers, misses bool // misses: the gateway that leads to it found no server
@@ -62,16 +64,13 @@ func (n network) add(from, to string, e *adminpb.Edge) *stretch {
 	if c := e.GetCallers(); c != nil {
 		s.byCallers = true
 		s.attempts += c.GetAttempts()
-		s.calls.add(c)
-	} else {
-		s.calls.add(e.GetServers())
 	}
 	if c := e.GetServers(); c != nil {
 		s.byServers = true
 		s.received += c.GetNumber()
 		s.refused += c.GetErrors()
 	}
-	s.calls.deny(e.GetDenials())
+	s.calls.Add(new(adminjson.CallsOfEdge(e)))
 	if e.Lost != nil {
 		if s.lost == nil {
 			s.lost = new(uint64)
@@ -106,14 +105,13 @@ func (r *Road) compare(o *Road) int {
 }
 
 func (s *stretch) road(gone func(string) bool) Road {
-	c := s.calls.shown()
-	r := Road{From: s.from, To: s.to, Requests: s.calls.Number, Errors: s.calls.Errors, Lost: s.lost, P99Ms: c.P99Ms, Health: healthOf(c)}
+	c := shown(&s.calls)
+	r := Road{
+		From: s.from, To: s.to, Requests: *c.Requests, RPS: *c.RPS, Errors: *c.Errors, Lost: s.lost, P99Ms: cmp.Or(c.ClientP99Ms, c.P99Ms),
+		Health: Health(s.calls.State()), Denials: c.Denials, Sessions: c.Sessions,
+	}
 	if s.stale {
 		r.Health = worst(r.Health, Stale)
-	}
-	r.denials, r.sessions = c.denials, c.sessions
-	if c.RPS != nil {
-		r.RPS = *c.RPS
 	}
 	if s.byCallers {
 		r.Attempts = &s.attempts

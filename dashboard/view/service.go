@@ -4,14 +4,17 @@ import (
 	"slices"
 	"time"
 
+	"isthmus.dev/isthmus/api/adminjson"
 	"isthmus.dev/isthmus/api/adminpb"
 )
 
 // Detail is one service with those who call it.
 type Detail struct {
 	Service
-	Callers []Caller      `json:"callers"`
-	Denials []denialCause `json:"denials"`
+	Callers []Caller `json:"callers"`
+	Causes  []Denial `json:"denials"`
+	// DryRun are the calls that a dry-run policy would have denied.
+	DryRun []Denial `json:"dryRunDenials"`
 	diagnosis
 }
 
@@ -50,7 +53,10 @@ func DetailOf(all Services, namespace, name string, edges *adminpb.EdgesResponse
 					c.forget()
 				}
 			}
-			return &Detail{Service: s, Callers: callers, Denials: causesOf(namespace, name, edges)}
+			return &Detail{
+				Service: s, Callers: callers, Causes: causesOf(namespace, name, edges, (*adminpb.Denials).GetCauses),
+				DryRun: causesOf(namespace, name, edges, (*adminpb.Denials).GetDryRun),
+			}
 		}
 	}
 	return nil
@@ -83,19 +89,14 @@ func callersOf(namespace, name string, edges *adminpb.EdgesResponse) []Caller {
 			Cluster: from.GetCluster(), Namespace: from.GetNamespace(), Workload: from.GetWorkload(), Principal: from.GetPrincipal(),
 			To: to.GetCluster(), Server: to.GetWorkload(), Protocol: e.GetProtocol(), MTLS: e.Mtls, Lost: e.Lost,
 		}
-		var one sum
 		if e.GetCallers() != nil {
-			one.add(e.GetCallers())
 			c.Attempts = new(e.GetCallers().GetAttempts())
-		} else {
-			one.add(e.GetServers())
 		}
 		if e.GetServers() != nil {
 			c.Received = new(e.GetServers().GetNumber())
 		}
-		one.deny(e.GetDenials())
-		c.Calls = one.shown()
-		c.Health = healthOf(c.Calls)
+		calls := adminjson.CallsOfEdge(e)
+		c.Calls, c.Health = shown(&calls), Health(calls.State())
 		out = append(out, c)
 	}
 	return out

@@ -86,39 +86,36 @@ func serviceOf(s *adminpb.Service, called []*adminpb.Stat) Service {
 	for _, p := range s.GetPorts() {
 		out.Ports = append(out.Ports, fmt.Sprintf("%d/%s", p.GetPort(), p.GetProtocol()))
 	}
-	var all sum
-	for _, row := range called {
-		all.remote += row.GetRemoteErrors()
-	}
 	rest := slices.Clone(called)
 	for _, c := range s.GetClusters() {
 		p := Place{Cluster: c.GetName(), Healthy: new(c.GetHealthy()), Total: new(c.GetTotal()), Localities: c.GetLocalities(), AgeSeconds: c.GetAgeSeconds()}
 		if i := slices.IndexFunc(rest, func(s *adminpb.Stat) bool { return s.GetCluster() == c.GetName() }); i >= 0 {
-			p.take(rest[i], &all)
+			p.take(rest[i])
 			rest = slices.Delete(rest, i, i+1)
 		}
 		p.Outdated = c.GetOutdated()
 		if c.GetUnreachable() != "" {
-			p.Unreachable, p.Routing, p.AgeSeconds, p.Health = c.GetUnreachable(), c.GetRouting(), c.GetAgeSeconds(), Stale
+			p.Unreachable, p.Routing, p.AgeSeconds = c.GetUnreachable(), c.GetRouting(), c.GetAgeSeconds()
+			p.Health = worst(cmp.Or(p.Health, Well), Stale)
+			p.forget()
 			p.Condition = health.Condition(c.GetUnreachable(), c.GetGatewayUp())
 		}
 		out.Places = append(out.Places, p.judged())
 	}
 	for _, s := range rest {
 		if s.GetCluster() == "" { // nobody was found there, which is no place
-			all.addStat(s)
 			continue
 		}
 		p := Place{Cluster: s.GetCluster()}
-		p.take(s, &all)
+		p.take(s)
 		out.Places = append(out.Places, p.judged())
 	}
-	out.Calls = all.shown()
+	out.Calls, out.Health = ofStats(called...)
 	out.Health = together(out)
 	if out.Health == Stale || out.Health == Down {
 		out.forget()
 	}
-	if all.Number+all.remote == 0 && all.denials == (denials{}) && len(out.Places) > 0 && !slices.ContainsFunc(out.Places, Place.mayRun) {
+	if out.SuccessRate == nil && len(out.Places) > 0 && !slices.ContainsFunc(out.Places, Place.mayRun) {
 		out.Health = Idle
 		for i := range out.Places {
 			out.Places[i].Health = Idle
@@ -139,7 +136,7 @@ func (p Place) mayRun() bool { return p.Total == nil || *p.Total > 0 || p.Unreac
 
 // together is how a service is as a whole: calls go where it is well, so that one place that is not makes it less and not bad.
 func together(s Service) Health {
-	serving, all := false, []Health{healthOf(s.Calls)}
+	serving, all := false, []Health{s.Health}
 	for _, p := range s.Places {
 		serving = serving || slices.Contains([]Health{Well, Degraded, Denying, Failing}, p.Health)
 	}
@@ -152,14 +149,14 @@ func together(s Service) Health {
 	return worst(all...)
 }
 
-// take adds what was counted of the calls there.
-func (p *Place) take(s *adminpb.Stat, all *sum) {
-	var one sum
-	one.addStat(s)
-	all.addStat(s)
-	p.Calls = one.shown()
+// take sets what was counted of the calls there.
+func (p *Place) take(s *adminpb.Stat) {
+	p.Calls, p.Health = ofStats(s)
 	p.AgeSeconds = max(p.AgeSeconds, s.GetAgeSeconds())
-	p.Health = Health(map[string]Health{"stale": Stale, "unknown": Unknown}[s.GetState()])
+	if state, old := map[string]Health{"stale": Stale, "unknown": Unknown}[s.GetState()]; old {
+		p.Health = worst(p.Health, state)
+		p.forget()
+	}
 }
 
 // judged says how it is there.
@@ -167,11 +164,7 @@ func (p Place) judged() Place {
 	if p.Localities == nil {
 		p.Localities = map[string]uint32{}
 	}
-	all := []Health{healthOf(p.Calls)}
-	if p.Health != "" {
-		all = append(all, p.Health)
-		p.forget()
-	}
+	all := []Health{cmp.Or(p.Health, Well)}
 	switch {
 	case p.Healthy == nil:
 	case *p.Healthy == 0 || p.Routing == "withdrawn" || p.Condition == "dead":

@@ -8,109 +8,66 @@ import (
 	"cmp"
 	"slices"
 
+	"isthmus.dev/isthmus/api/adminjson"
 	"isthmus.dev/isthmus/api/adminpb"
 	"isthmus.dev/isthmus/mesh/health"
-	"isthmus.dev/isthmus/mesh/traffic"
 )
 
 // Calls are those of a minute; RPS is how often they come lately.
 type Calls struct {
-	Requests    *uint64  `json:"requests"`
-	RPS         *float64 `json:"rps"`
-	Errors      *uint64  `json:"errors"`
-	SuccessRate *float64 `json:"successRate"` // 0..1; null without calls
+	Requests *uint64  `json:"requests"`
+	RPS      *float64 `json:"rps"`
+	Errors   *uint64  `json:"errors"`
+	// SuccessRate is the share of calls that did not fail, and were neither cut nor denied. It is null without calls.
+	SuccessRate *float64 `json:"successRate"`
 	P50Ms       *float64 `json:"p50Ms"`
 	P99Ms       *float64 `json:"p99Ms"`
-	// ServedRate is the share of calls that did not fail, and were neither cut nor denied.
+	// ServedRate is SuccessRate, but is omitted if that is 1 and its counts end at the last contact.
 	ServedRate *float64 `json:"servedRate,omitempty"`
 	// Rate4xx, and the latency that clients saw, cover only what this cluster's proxies counted.
 	Rate4xx     *float64 `json:"rate4xx,omitempty"`
 	ClientP50Ms *float64 `json:"clientP50Ms,omitempty"`
 	ClientP99Ms *float64 `json:"clientP99Ms,omitempty"`
-	// RemoteErrors are the failures that only other clusters' clients saw. They are not among Requests and Errors.
-	RemoteErrors uint64 `json:"remoteErrors,omitempty"`
-	denials
-	sessions
+	Denials
+	Sessions
 }
 
-// sessions describes long connections and streams, and the bytes of TCP.
-type sessions struct {
+// Denials counts the calls that the mesh itself denied. They are not errors. Zeros are omitted.
+type Denials struct {
+	Denied      uint64 `json:"denied,omitempty"` // by a security policy or by the export
+	RateLimited uint64 `json:"rateLimited,omitempty"`
+	MTLSFailed  uint64 `json:"mtlsFailed,omitempty"`
+	WouldDeny   uint64 `json:"wouldDeny,omitempty"` // by a dry-run policy, which denies nothing
+}
+
+// Sessions describes long connections and streams, and the bytes of TCP. Zeros are omitted.
+type Sessions struct {
 	Open           uint64  `json:"openConnections,omitempty"`
 	Interrupted    uint64  `json:"interrupted,omitempty"` // sessions that the mesh cut
 	BytesPerSecond float64 `json:"bytesPerSecond,omitempty"`
 }
 
-// sum adds up calls; what nobody knows stays unknown.
-type sum struct {
-	known bool
-	adminpb.Calls
-	denials
-	responses, rejected, remote uint64
-	waited                      []uint64
+// shown returns the numbers that pages show of some calls.
+func shown(c *health.Calls) Calls {
+	return Calls{
+		Requests: new(c.Number), RPS: new(c.PerSecond()), Errors: new(c.Errors), SuccessRate: c.SuccessRate(), ServedRate: c.SuccessRate(),
+		P50Ms: c.Took.Quantile(0.5), P99Ms: c.Took.Quantile(0.99), ClientP50Ms: c.Waited.Quantile(0.5), ClientP99Ms: c.Waited.Quantile(0.99),
+		Rate4xx:  c.Rate4xx(),
+		Denials:  Denials{c.Denied, c.RateLimited, c.MTLSFailed, c.WouldDeny},
+		Sessions: Sessions{c.Open, c.Interrupted, float64(c.Sent+c.Received) / health.Milli},
+	}
 }
 
-func (s *sum) addStat(row *adminpb.Stat) {
-	s.add(row.GetCalls())
-	s.deny(row.GetDenials())
-	s.responses += row.GetResponses()
-	s.rejected += row.GetRejected()
-	s.waited = addBuckets(s.waited, row.GetWaited())
-}
-
-func addBuckets(to, more []uint64) []uint64 {
-	if to == nil && len(more) > 0 {
-		to = make([]uint64, len(traffic.Bounds)+1)
+// ofStats adds up rows, and judges them. The sum is unknown if every row is.
+func ofStats(rows ...*adminpb.Stat) (Calls, Health) {
+	if !slices.ContainsFunc(rows, func(s *adminpb.Stat) bool { return s.GetCalls() != nil }) {
+		return Calls{}, Well
 	}
-	for i, n := range more[:min(len(more), len(to))] {
-		to[i] += n
+	var all health.Calls
+	for _, s := range rows {
+		all.Add(new(adminjson.CallsOfStat(s)))
 	}
-	return to
-}
-
-func (s *sum) add(c *adminpb.Calls) {
-	if c == nil {
-		return
-	}
-	s.known = true
-	s.Number += c.GetNumber()
-	s.Errors += c.GetErrors()
-	s.Attempts += c.GetAttempts()
-	s.PerSecond += c.GetPerSecond()
-	s.Open += c.GetOpen()
-	s.Interrupted += c.GetInterrupted()
-	s.SentPerSecond += c.GetSentPerSecond()
-	s.ReceivedPerSecond += c.GetReceivedPerSecond()
-	s.Took = addBuckets(s.Took, c.GetTook())
-}
-
-func (s *sum) shown() Calls {
-	if !s.known {
-		return Calls{}
-	}
-	out := Calls{Requests: &s.Number, RPS: &s.PerSecond, Errors: &s.Errors, P50Ms: quantile(s.Took, 0.5), P99Ms: quantile(s.Took, 0.99)}
-	out.denials, out.sessions = s.denials, sessions{s.Open, s.Interrupted, s.SentPerSecond + s.ReceivedPerSecond}
-	if s.Number > 0 {
-		out.SuccessRate = new(1 - float64(s.Errors+s.Interrupted)/float64(s.Number))
-	}
-	if s.responses > 0 {
-		out.Rate4xx = new(float64(s.rejected) / float64(s.responses))
-	}
-	out.ClientP50Ms, out.ClientP99Ms, out.RemoteErrors = quantile(s.waited, 0.5), quantile(s.waited, 0.99), s.remote
-	served := s.Number - min(s.Number, s.Errors+s.Interrupted+s.Denied+s.RateLimited)
-	// A failed handshake is among the calls only if the client's proxy reported it, and then as an error.
-	if all := max(s.Number, served+s.Denied+s.RateLimited+s.MTLSFailed) + s.remote; all > 0 {
-		out.ServedRate = new(float64(served) / float64(all))
-	}
-	return out
-}
-
-func quantile(took []uint64, q float64) *float64 {
-	var c traffic.Counts
-	copy(c.Buckets[:], took)
-	if ms, ok := c.Quantile(q); ok {
-		return &ms
-	}
-	return nil
+	return shown(&all), Health(all.State())
 }
 
 // Health is what a row is coloured by. The worst comes first.
@@ -133,17 +90,6 @@ var order = []Health{Down, Failing, Denying, Degraded, Stale, Unknown, Well, Idl
 // worst of some; Well without any.
 func worst(all ...Health) Health {
 	return slices.MinFunc(append(all, Well), func(a, b Health) int { return cmp.Compare(slices.Index(order, a), slices.Index(order, b)) })
-}
-
-// healthOf applies the rule of health.
-func healthOf(c Calls) Health {
-	if c.Requests == nil {
-		return Well
-	}
-	return Health(health.Calls{
-		Number: *c.Requests + c.RemoteErrors, Errors: *c.Errors + c.RemoteErrors, Interrupted: c.Interrupted,
-		Denied: c.Denied + c.RateLimited + c.MTLSFailed, InSession: c.Open > 0 && c.BytesPerSecond > 0 && c.P50Ms == nil,
-	}.State())
 }
 
 // forget removes a perfect success rate whose counts end at the last contact.

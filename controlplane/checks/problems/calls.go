@@ -3,7 +3,6 @@ package problems
 import (
 	"cmp"
 	"fmt"
-	"maps"
 	"slices"
 	"strings"
 
@@ -41,61 +40,11 @@ func harmed(w telemetry.Window, reported []observe.Row) (_ telemetry.Window, fou
 	return w.Only(func(r *telemetry.Row) bool { return names[stat.ServiceOf(r.Service)] }), len(names) > 0
 }
 
-// Remote returns the failures that only other clusters' clients saw, by destination and by the clients' cluster.
-func Remote(w telemetry.Window, reported []observe.Row) map[stat.Service]map[mesh.ClusterName]uint64 {
-	type path struct {
-		to   stat.Service
-		from mesh.ClusterName
-	}
-	w, found := harmed(w.Only(func(r *telemetry.Row) bool { return r.Source.Cluster != w.Self }), reported)
-	if !found {
-		return nil
-	}
-	served, told, causes, counted := map[path]health.Calls{}, map[path]uint64{}, map[path]uint64{}, map[stat.Service]bool{}
-	for r := range w.Rows() {
-		k := path{stat.ServiceOf(r.Service), r.Source.Cluster}
-		counted[k.to] = true
-		if r.Reporter == traffic.Destination {
-			served[k] = add(served[k], callsOf(r))
-		} else if r.Reporter == traffic.Source {
-			told[k] += callsOf(r).Errors
-		}
-	}
-	for i := range reported {
-		// Reports count no successes. If nothing else does, only a lack of routes or endpoints shows that the failures are not rare.
-		r, k := &reported[i], path{stat.ServiceOf(reported[i].Service), reported[i].Source.Cluster}
-		if r.Reporter == traffic.Source && (counted[k.to] || k.to.Namespace != "" && r.Destination.Cluster == "") {
-			causes[k] += r.Requests
-		}
-	}
-	out := map[stat.Service]map[mesh.ClusterName]uint64{}
-	for _, k := range slices.Concat(slices.Collect(maps.Keys(told)), slices.Collect(maps.Keys(causes))) {
-		shown := served[k].Errors // as in stat.Edge.Calls
-		if served[k].Number == 0 {
-			shown = told[k]
-		}
-		if seen := max(told[k], causes[k]); seen > shown {
-			if out[k.to] == nil {
-				out[k.to] = map[mesh.ClusterName]uint64{}
-			}
-			out[k.to][k.from] = seen - shown
-		}
-	}
-	return out
-}
-
-func callsOf(r *telemetry.Row) health.Calls {
-	c := health.Calls{Number: r.Ended(), Denied: r.Denied}
-	if r.Failed() {
-		c.Errors = c.Number
-	}
-	return c
-}
+func callsOf(r *telemetry.Row) health.Calls { return stat.CallsOf(r) }
 
 func add(a, b health.Calls) health.Calls {
-	return health.Calls{
-		Number: a.Number + b.Number, Errors: a.Errors + b.Errors, Denied: a.Denied + b.Denied, InSession: a.InSession || b.InSession,
-	}
+	a.Add(&b)
+	return a
 }
 
 // tally is the calls to one destination.
@@ -110,7 +59,7 @@ func Failing(seen stat.Seen, reported []observe.Row) (out []Destination) {
 	if !found {
 		return nil
 	}
-	seen.Window = w
+	seen.Window, seen.Reported = w, reported
 	all := map[stat.Service]*tally{}
 	count := func(to stat.Service, client traffic.Party, c health.Calls) *tally {
 		t := cmp.Or(all[to], &tally{clients: map[traffic.Party]health.Calls{}})
@@ -120,20 +69,9 @@ func Failing(seen stat.Seen, reported []observe.Row) (out []Destination) {
 	}
 	edges, _ := stat.Choice{}.Of(stat.Edges(seen, stat.ByWorkload))
 	for e := range edges {
-		c := e.Calls()
-		if e.Protocol == mesh.TCP && e.Servers != nil && e.Servers.Errors > c.Errors {
-			c = e.Servers // the client's proxy cannot tell that the application refused the connection
-		}
-		sent, received := c.BytesPerSecond()
-		inSession := c.Open > 0 && sent+received > 0
-		t := count(e.Service, e.Source, health.Calls{Number: c.Number, Errors: c.Errors, Denied: e.Denials.Total(), InSession: inSession})
+		t := count(e.Service, e.Source, e.Calls())
 		if causes := e.Denials.Message().GetCauses(); len(causes) > 0 && causes[0].GetNumber() > t.denial.GetNumber() {
 			t.denial = causes[0]
-		}
-	}
-	for to, clusters := range Remote(w, reported) {
-		for from, n := range clusters {
-			count(to, traffic.Party{Cluster: from}, health.Calls{Number: n, Errors: n})
 		}
 	}
 	completeRemote(all, w.Self)
@@ -171,7 +109,7 @@ func (t *tally) judge(name stat.Service) *adminpb.Problem {
 		// Failures that began half a minute ago concern half of the window's calls.
 		if (health.Calls{Number: c.Number / 2, Errors: c.Errors}).State() == health.Failing {
 			failed = append(failed, client)
-		} else if c.Denied >= health.Few && (health.Calls{Number: c.Number / 2, Denied: c.Denied}).State() == health.Denying {
+		} else if c.Refused() >= health.Few && (health.Calls{Number: c.Number / 2, Denied: c.Refused()}).State() == health.Denying {
 			denied = append(denied, client)
 		}
 	}
@@ -185,7 +123,7 @@ func (t *tally) judge(name stat.Service) *adminpb.Problem {
 		p.Severity = adminjson.Critical
 	case len(failed) > 0 || whole.Errors >= health.Few && (health.Calls{Number: whole.Number, Errors: whole.Errors}).State() != health.Well:
 	case len(denied) > 0:
-		p.Id, p.Requests, p.Errors = "denials/"+nameOf(name), max(whole.Number, whole.Denied), whole.Denied
+		p.Id, p.Requests, p.Errors = "denials/"+nameOf(name), max(whole.Number, whole.Refused()), whole.Refused()
 		p.Cause, clients, verb = strings.TrimSpace("denied by "+t.denial.GetReason()+" "+t.denial.GetPolicy()), denied, "were denied"
 	default:
 		return nil
@@ -193,7 +131,7 @@ func (t *tally) judge(name stat.Service) *adminpb.Problem {
 	p.Summary = fmt.Sprintf("%d of %d calls to %s %s in the last minute", p.GetErrors(), p.GetRequests(), inWords(name), verb)
 	slices.SortFunc(clients, func(a, b traffic.Party) int {
 		x, y := t.clients[a], t.clients[b]
-		return cmp.Or(cmp.Compare(y.Errors+y.Denied, x.Errors+x.Denied), cmp.Compare(clientName(a), clientName(b)))
+		return cmp.Or(cmp.Compare(y.Errors+y.Refused(), x.Errors+x.Refused()), cmp.Compare(clientName(a), clientName(b)))
 	})
 	for _, c := range clients[:min(len(clients), mostClients)] {
 		p.Clients = append(p.Clients, clientName(c))

@@ -92,8 +92,8 @@ func TestHistoryCompletesWindowAfterRestart(t *testing.T) {
 	if len(rows) != 1 {
 		t.Fatalf("got %+v, want one service", rows)
 	}
-	c, d := rows[0].Calls, rows[0].Denials.Total()
-	if !near(c.Number, 2101) || !near(c.Errors, 1000) || !near(c.Took[3], 2100) || !near(d, 1000) {
+	c, d := rows[0].Calls, rows[0].Calls.Refused()
+	if !near(c.Number, 2101) || !near(c.Errors, 1000) || !near(c.Latency()[3], 2100) || !near(d, 1000) {
 		t.Errorf("got %+v and %d denials, want about 2,100 requests in one bucket, 1,000 errors and 1,000 denials", c, d)
 	}
 	edges, _ := stat.Choice{Name: "nightly"}.Of(stat.Edges(stat.Seen{Now: now, Window: w}, stat.ByWorkload))

@@ -9,22 +9,19 @@ import (
 	"isthmus.dev/isthmus/federation/observe"
 	"isthmus.dev/isthmus/mesh"
 	"isthmus.dev/isthmus/mesh/health"
-	"isthmus.dev/isthmus/mesh/traffic"
 )
 
 // Called are the calls to this cluster in the last [observe.PulsePeriod].
 type Called struct {
 	// All is nil where proxies do not tell.
-	All *stat.Calls
+	All *health.Calls
 	// Services are those to each.
-	Services map[mesh.ServiceName]*stat.Calls
-
-	denying map[mesh.ServiceName]bool
+	Services map[mesh.ServiceName]health.Calls
 }
 
 // CalledOf takes them out of what was seen.
 func CalledOf(s stat.Seen, self mesh.ClusterName) Called {
-	out := Called{Services: map[mesh.ServiceName]*stat.Calls{}, denying: map[mesh.ServiceName]bool{}}
+	out := Called{Services: map[mesh.ServiceName]health.Calls{}}
 	s.Window = s.Window.Only(func(r *telemetry.Row) bool { return r.Destination.Cluster == self }) // of many clusters, hardly any
 	for _, row := range stat.Of(s, stat.Clusters, []stat.Subject{{Name: string(self), Cluster: self}}) {
 		if row.Cluster == self && row.State == stat.Fresh {
@@ -33,9 +30,7 @@ func CalledOf(s stat.Seen, self mesh.ClusterName) Called {
 	}
 	for _, row := range stat.Of(s, stat.Services, nil) {
 		if row.Cluster == self {
-			name := mesh.ServiceName{Namespace: row.Namespace, Name: row.Name}
-			out.Services[name] = row.Calls
-			out.denying[name] = health.Calls{Number: row.Calls.Number, Denied: row.Denials.Total()}.State() == health.Denying
+			out.Services[mesh.ServiceName{Namespace: row.Namespace, Name: row.Name}] = *row.Calls
 		}
 	}
 	return out
@@ -54,24 +49,24 @@ func (f *Facts) Pulse(called Called) *observe.Pulse {
 		CertificateEnds: f.leafEnds(), IntermediateEnds: f.IntermediateEnds,
 	}
 	for name, is := range f.answering() {
-		calls := called.Services[name]
+		state := called.Services[name].State()
 		switch {
 		case is.ready == 0 && is.unready == 0: // nobody runs it
 		case is.ready == 0:
 			p.Services.Unanswered++
-		case calls != nil && calls.Failing():
+		case state == health.Failing:
 			p.Services.Failing++
 		default:
 			p.Services.Well++
-			if called.denying[name] {
+			if state == health.Denying {
 				p.Services.Denying++
 			}
 		}
 	}
 	if all := called.All; all != nil {
 		p.Calls = &observe.PulseCalls{Number: all.Number, Failed: all.Errors}
-		if ms, ok := (&traffic.Counts{Buckets: all.Took}).Quantile(0.99); ok {
-			p.Calls.P99 = time.Duration(ms * float64(time.Millisecond))
+		if ms := all.Latency().Quantile(0.99); ms != nil {
+			p.Calls.P99 = time.Duration(*ms * float64(time.Millisecond))
 		}
 	}
 	if f.Document != nil {

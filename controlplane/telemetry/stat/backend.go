@@ -7,6 +7,7 @@ import (
 
 	"isthmus.dev/isthmus/controlplane/telemetry"
 	"isthmus.dev/isthmus/mesh"
+	"isthmus.dev/isthmus/mesh/health"
 	"isthmus.dev/isthmus/mesh/traffic"
 )
 
@@ -47,6 +48,7 @@ func andBackends(rows iter.Seq[*telemetry.Row], wanted func(Service) bool) iter.
 // Edges returns the edges that [Choice.Of] chooses from. If the choice names the backend of a route, they include that
 // backend's clients. At the level [ByService], an edge leads from the requested service to each backend instead.
 func (c Choice) Edges(s Seen, level Level) Set {
+	s.findSessions() // other clients' sessions count too
 	s.Window = c.Narrow(s.Window, level)
 	if c.Name != "" && (level == ByWorkload || level == ByCluster) {
 		s.backends = func(b Service) bool { return b.Name == c.Name && (c.Namespace == "" || b.Namespace == c.Namespace) }
@@ -55,7 +57,8 @@ func (c Choice) Edges(s Seen, level Level) Set {
 }
 
 // routeEdges returns an edge from each service to each backend of its routes, within the cluster that served the requests.
-func routeEdges(s *Seen) (out Set) {
+func routeEdges(s Seen) (out Set) {
+	s.Reported = nil
 	rows := func(yield func(*telemetry.Row) bool) {
 		var hop telemetry.Row
 		for r := range s.Window.Rows() {
@@ -73,15 +76,16 @@ func routeEdges(s *Seen) (out Set) {
 		}
 	}
 	sums := map[ends]*Edge{}
-	for e := range join(*s, rows, ByService) { // the clients' clusters stay apart until both ends are joined
+	for e := range join(s, rows, ByService) { // the clients' clusters stay apart until both ends are joined
 		from := e.Source
 		from.Cluster = cmp.Or(e.Destination.Cluster, from.Cluster)
 		k := ends{unique.Make(endOf(&from)), unique.Make(endOf(&e.Destination)), unique.Make(e.Service), e.Protocol}
 		if sums[k] == nil {
-			sums[k] = &Edge{Source: from, Destination: e.Destination, Service: e.Service, Protocol: e.Protocol, Callers: &Calls{}}
+			sums[k] = &Edge{Source: from, Destination: e.Destination, Service: e.Service, Protocol: e.Protocol, Callers: &health.Calls{}}
 		}
 		sum := sums[k]
-		sum.Callers.add(e.Calls())
+		sum.Callers.Add(e.counted())
+		sum.Denials = sum.Denials.merge(e.Denials)
 		sum.inUse = sum.inUse || e.inUse
 		sum.Age, sum.Stale = max(sum.Age, e.Age), sum.Stale || e.Stale
 	}

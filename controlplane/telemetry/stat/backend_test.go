@@ -29,7 +29,7 @@ func drawnEdges(s Seen, c Choice, level Level) (out []string) {
 	chosen, _ := c.Of(c.Edges(s, level))
 	for e := range chosen {
 		out = append(out, fmt.Sprintf("%s/%s>%s %d denied=%d lost=%t",
-			e.Source.Cluster, e.Source.Workload, e.Service.Name, e.Calls().Number, e.Denials.Total(), e.Lost != nil && *e.Lost > 0))
+			e.Source.Cluster, e.Source.Workload, e.Service.Name, e.Calls().Number, e.Calls().Refused(), e.Lost != nil && *e.Lost > 0))
 	}
 	return out
 }

@@ -7,6 +7,7 @@ import (
 
 	"isthmus.dev/isthmus/controlplane/telemetry"
 	"isthmus.dev/isthmus/mesh"
+	"isthmus.dev/isthmus/mesh/health"
 	"isthmus.dev/isthmus/mesh/traffic"
 )
 
@@ -102,11 +103,9 @@ func (c *Choice) widen(edges Set, near []int) {
 	}
 }
 
-// wrong tells whether one call in a hundred fails, or more, or any got lost.
-func (e *Edge) wrong() bool {
-	calls := e.Calls()
-	failed := calls.Errors + calls.Interrupted
-	return failed > 0 && 100*failed >= calls.Number || e.Lost != nil && *e.Lost > 0
+// wrong reports whether an edge is shown even if it is not among the busiest.
+func wrong(c *health.Calls, lost *uint64) bool {
+	return c.State() != health.Well || c.Refused()+c.WouldDeny > 0 || lost != nil && *lost > 0
 }
 
 // Narrow leaves the rows that edges are made of which may be chosen, so that who asks about one service of very many does not pay for all. Both

@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"isthmus.dev/isthmus/mesh"
+	"isthmus.dev/isthmus/mesh/health"
 	"isthmus.dev/isthmus/mesh/traffic"
 )
 
@@ -14,7 +15,7 @@ func called(t *testing.T, rows string) (out Set) {
 	t.Helper()
 	for row := range strings.Lines(rows) {
 		var from, to string
-		calls := &Calls{}
+		calls := &health.Calls{}
 		if _, err := fmt.Sscan(row, &from, &to, &calls.Number, &calls.Errors); err != nil {
 			t.Fatalf("%q: %v", row, err)
 		}

@@ -33,7 +33,7 @@ func TestDenialsJoinTheirCallsWithoutChangingThem(t *testing.T) {
 	var got []string
 	edges, _ := Choice{}.Of(Edges(seen, ByWorkload))
 	for e := range edges {
-		got = append(got, fmt.Sprint(e.Source.Workload, " ", e.Calls().Number, " ", e.Denials.Total()))
+		got = append(got, fmt.Sprint(e.Source.Workload, " ", e.Calls().Number, " ", e.Calls().Refused()))
 	}
 	if want := []string{" 0 10", "web 10 10"}; !slices.Equal(got, want) {
 		t.Errorf("got the edges %q, want %q", got, want)

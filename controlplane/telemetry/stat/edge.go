@@ -3,11 +3,13 @@ package stat
 import (
 	"cmp"
 	"iter"
+	"maps"
 	"time"
 	"unique"
 
 	"isthmus.dev/isthmus/controlplane/telemetry"
 	"isthmus.dev/isthmus/mesh"
+	"isthmus.dev/isthmus/mesh/health"
 	"isthmus.dev/isthmus/mesh/traffic"
 )
 
@@ -21,31 +23,46 @@ type Edge struct {
 	// MTLS tells whether ends have seen each other's certificates; nil where no call came through, or nobody tells.
 	MTLS *bool
 	// Callers and Servers are what each end has counted; nil is unknown.
-	Callers, Servers *Calls
+	Callers, Servers *health.Calls
 	// Lost are attempts that no server has seen though there was time to say so; nil where one end is unknown.
 	Lost *uint64
 	// Age is how long ago the end that has been silent for longer was heard; Stale says that it is too long for one of them.
 	Age   time.Duration
 	Stale bool
 	// Denials are the calls that a proxy denied; nil if none were reported.
-	Denials *DenialSum
+	Denials DenialSum
+	// ByServers is set if the count that applies is Servers.
+	ByServers bool
 
 	inUse bool // see [telemetry.Row.InUse]
-	told  bool // Callers are another cluster's, or saw only the connections of the requests
 }
 
-// Calls is the number that counts: each call once, by its caller's proxy where that tells us, else by the server's.
-func (e *Edge) Calls() *Calls {
-	if e.byCallers() {
-		return e.Callers
+// Calls is the input of every sum and verdict: each call once, with its denials, and the latency at both ends.
+func (e *Edge) Calls() health.Calls {
+	c := *e.counted()
+	if e.Servers != nil {
+		c.Took = e.Servers.Took
 	}
-	return e.Servers
+	e.Denials.addTo(&c)
+	return c
 }
 
-// byCallers: callers in another cluster are heard some seconds later than servers here, which would make rates less exact. They count
-// where no call has arrived.
-func (e *Edge) byCallers() bool {
-	return e.Callers != nil && (!e.told || e.Servers == nil || e.Servers.Number == 0)
+func (e *Edge) counted() *health.Calls {
+	if e.ByServers {
+		return e.Servers
+	}
+	return e.Callers
+}
+
+// serversSuffice reports whether the servers' count replaces that of another cluster's clients, which arrives some seconds later.
+// It does unless the clients had another outcome: they saw more failures, or their retries hid some.
+func (e *Edge) serversSuffice() bool {
+	clients, servers := e.Callers, e.Servers
+	if servers == nil || servers.Number == 0 || clients.Errors > servers.Errors {
+		return false
+	}
+	retried := clients.Number > 0 && clients.Attempts > clients.Number && !e.Stale
+	return !retried || clients.Errors == servers.Errors
 }
 
 // Level is how finely edges are told apart.
@@ -72,8 +89,11 @@ type ends struct {
 
 // join puts together what callers and servers say of the same calls, in no order. Each edge is good only until the next.
 func join(s Seen, rows iter.Seq[*telemetry.Row], level Level) iter.Seq[*Edge] {
-	callers, servers, also := fold(rows, &s.Window, level)
-	refine(callers, servers)
+	s.findSessions()
+	f := fold(&s, rows, level)
+	f.addReported(&s, level)
+	unseen := f.refine()
+	callers, servers, also := f.callers, f.servers, f.also
 	var known roads
 	aliased := roadsOf(also)
 	for k, c := range servers {
@@ -97,20 +117,24 @@ func join(s Seen, rows iter.Seq[*telemetry.Row], level Level) iter.Seq[*Edge] {
 			callers[one].servers = append(callers[one].servers, c)
 		}
 	}
+	f.edges = callers
+	maps.Copy(f.edges, unseen)
+	for k, c := range servers {
+		if c.callers == 0 {
+			f.edges[k] = c
+		}
+	}
+	f.deny(s.Window, level)
 	return func(yield func(*Edge) bool) {
 		var d drawn
-		for k, c := range callers {
-			s.called(&d, k, c)
+		for k, c := range f.edges {
+			if c.client {
+				s.called(&d, k, c)
+			} else {
+				d.Edge, d.servers = s.edge(k, c), health.Unpack(c.counted)
+				d.Servers, d.ByServers = &d.servers, true
+			}
 			if !yield(&d.Edge) {
-				return
-			}
-		}
-		for k, c := range servers {
-			if c.callers > 0 {
-				continue
-			}
-			d.Edge, d.servers = s.edge(k, c), callsOf(c.counted)
-			if d.Servers = &d.servers; !yield(&d.Edge) {
 				return
 			}
 		}
@@ -120,15 +144,15 @@ func join(s Seen, rows iter.Seq[*telemetry.Row], level Level) iter.Seq[*Edge] {
 // drawn is an edge with the room for its counts.
 type drawn struct {
 	Edge
-	callers, servers Calls
+	callers, servers health.Calls
 }
 
 // called is an edge that callers tell of, and perhaps servers, too.
 func (s *Seen) called(e *drawn, k ends, c *side) {
-	e.Edge, e.callers = s.edge(k, c), callsOf(c.counted)
-	e.Callers, e.told = &e.callers, c.told || c.inspected
-	if age, stale, heard := s.age(k.destination.Value().cluster); heard {
-		e.servers = Calls{} // until a row says otherwise, it has received nothing
+	e.Edge, e.callers = s.edge(k, c), health.Unpack(c.counted)
+	e.Callers = &e.callers
+	if age, stale, heard := s.age(k.destination.Value().cluster); heard && !c.partial {
+		e.servers = health.Calls{} // until a row says otherwise, it has received nothing
 		e.Servers, e.Age, e.Stale = &e.servers, max(e.Age, age), e.Stale || stale
 	}
 	if c.routed && (len(c.servers) == 0 || k.destination.Value().cluster != s.Window.Self) {
@@ -137,16 +161,15 @@ func (s *Seen) called(e *drawn, k ends, c *side) {
 	if len(c.servers) == 0 && c.unproxied > 0 && c.unproxied == e.callers.Number {
 		e.Servers = nil
 	}
-	early := uint64(0)
+	var early, refused uint64
 	for _, of := range c.servers {
 		e.MTLS = cmp.Or(e.MTLS, of.mtls())
 		e.Source.Principal = cmp.Or(e.Source.Principal, of.source)
 		if of.callers > 1 {
 			e.Servers = nil
 		} else if e.Servers != nil {
-			received := callsOf(of.counted)
-			e.Servers.add(&received)
-			early += of.early
+			e.Servers.Add(new(health.Unpack(of.counted)))
+			early, refused = early+of.early, refused+of.failedConnections
 		}
 	}
 	if e.Servers != nil {
@@ -156,32 +179,16 @@ func (s *Seen) called(e *drawn, k ends, c *side) {
 			// An ingress gateway never reports as a server, but a successful response proves that it got the request.
 			*e.Lost = min(*e.Lost, e.Callers.Attempts-min(e.Callers.Attempts, e.Callers.Number-e.Callers.Errors))
 		}
+		// A client's proxy cannot tell that the application refused a connection.
+		refused = min(refused-min(refused, c.failedConnections), e.callers.Number-e.callers.Errors)
+		e.callers.Errors += refused
+		e.callers.Excused += min(refused, e.servers.Excused)
 		// Servers report a connection sooner than clients, and clients of earlier releases report none.
 		e.callers.Open = max(e.callers.Open, e.servers.Open)
 		e.callers.Interrupted = max(e.callers.Interrupted, min(e.servers.Interrupted, e.callers.Number-e.callers.Errors))
 		e.inUse = e.inUse || e.callers.Open > 0
 	}
-}
-
-// refine has what other clusters say of their callers speak of the workloads that servers here know. What they say of several workloads
-// together is left out: which of them it was is not known, and the servers tell of each.
-func refine(callers, servers map[ends]*side) {
-	var known roads
-	for k, c := range callers {
-		if !c.told || servers[k] != nil {
-			continue
-		}
-		if known == nil {
-			known = roadsOf(servers)
-		}
-		same := known.like(k)
-		if len(same) > 0 {
-			delete(callers, k)
-		}
-		if len(same) == 1 && callers[same[0]] == nil {
-			callers[same[0]] = c
-		}
-	}
+	e.ByServers = (c.told || c.inspected) && e.serversSuffice()
 }
 
 // road is what both ends of a call always agree on. Without a service it is all of two clusters.
@@ -233,7 +240,7 @@ func (s *Seen) edge(k ends, c *side) Edge {
 	e := Edge{Source: k.source.Value().party(), Destination: k.destination.Value().party(), Service: k.service.Value(), Protocol: k.protocol, MTLS: c.mtls()}
 	e.Source.Principal, e.Destination.Principal = c.source, c.destination
 	e.Age, e.Stale, _ = s.age(c.from)
-	e.inUse = c.inUse
+	e.inUse, e.Denials = c.inUse || c.denials != nil, c.denials
 	return e
 }
 

@@ -8,6 +8,7 @@ import (
 
 	"isthmus.dev/isthmus/controlplane/telemetry"
 	"isthmus.dev/isthmus/mesh"
+	"isthmus.dev/isthmus/mesh/health"
 	"isthmus.dev/isthmus/mesh/traffic"
 )
 
@@ -20,10 +21,10 @@ type kept struct {
 	source, destination unique.Handle[traffic.Party]
 	service             unique.Handle[Service]
 	protocol            mesh.Protocol
-	callers, servers    traffic.Sparse // [Calls]
+	callers, servers    traffic.Sparse // [health.Calls]
 	number, lost        uint64         // number is that of [Edge.Calls], with the open ones
 	age                 time.Duration
-	denials             *DenialSum
+	denials             DenialSum
 	flags               flags
 }
 
@@ -37,7 +38,7 @@ const (
 	hasMTLS
 	isMTLS
 	isStale
-	isTold
+	isByServers
 	isWrong
 )
 
@@ -62,9 +63,8 @@ func Edges(s Seen, level Level) Set {
 			out = append(out, keep(e))
 		}
 	}
-	out = withDenials(out, &s, level)
 	if level == ByService && routed {
-		out = append(out, routeEdges(&s)...)
+		out = append(out, routeEdges(s)...)
 	}
 	slices.SortFunc(out, kept.compare)
 	if 4*len(out) < 3*cap(out) {
@@ -74,15 +74,17 @@ func Edges(s Seen, level Level) Set {
 }
 
 func keep(e *Edge) kept {
+	calls := e.Calls()
 	k := kept{
 		source: unique.Make(e.Source), destination: unique.Make(e.Destination), service: unique.Make(e.Service), protocol: e.Protocol,
-		number: e.Calls().Number + e.Calls().Open, age: e.Age, flags: isStale.when(e.Stale) | isTold.when(e.told) | isWrong.when(e.wrong()),
+		number: calls.Number + calls.Open, age: e.Age, denials: e.Denials,
+		flags: isStale.when(e.Stale) | isByServers.when(e.ByServers) | isWrong.when(wrong(&calls, e.Lost)),
 	}
 	if e.Callers != nil {
-		k.callers, k.flags = e.Callers.sparse(), k.flags|hasCallers
+		k.callers, k.flags = e.Callers.Pack(), k.flags|hasCallers
 	}
 	if e.Servers != nil {
-		k.servers, k.flags = e.Servers.sparse(), k.flags|hasServers
+		k.servers, k.flags = e.Servers.Pack(), k.flags|hasServers
 	}
 	if e.Lost != nil {
 		k.lost, k.flags = *e.Lost, k.flags|hasLost
@@ -97,13 +99,13 @@ func (k *kept) edge() Edge {
 	has := func(f flags) bool { return k.flags&f != 0 }
 	e := Edge{
 		Source: k.source.Value(), Destination: k.destination.Value(), Service: k.service.Value(), Protocol: k.protocol,
-		Age: k.age, Stale: has(isStale), told: has(isTold), Denials: k.denials,
+		Age: k.age, Stale: has(isStale), ByServers: has(isByServers), Denials: k.denials,
 	}
 	if has(hasCallers) {
-		e.Callers = new(callsOf(k.callers))
+		e.Callers = new(health.Unpack(k.callers))
 	}
 	if has(hasServers) {
-		e.Servers = new(callsOf(k.servers))
+		e.Servers = new(health.Unpack(k.servers))
 	}
 	if has(hasLost) {
 		e.Lost = new(k.lost)

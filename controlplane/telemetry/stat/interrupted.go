@@ -5,6 +5,7 @@ import (
 	"math"
 
 	"isthmus.dev/isthmus/controlplane/telemetry"
+	"isthmus.dev/isthmus/mesh/health"
 	"isthmus.dev/isthmus/mesh/traffic"
 )
 
@@ -75,7 +76,7 @@ func (s *sessions) share(cut *telemetry.Row, among traffic.Reporter) {
 	}
 	for e, n := range candidates {
 		n = min(n, uint64(math.Ceil(float64(cut.Interrupted)*float64(n)/float64(total))))
-		e.side.add(&Calls{Interrupted: n})
+		e.side.add(&health.Calls{Interrupted: n})
 		s.ends[e] = sessionCount{s.ends[e].peak, s.ends[e].closed - n}
 	}
 }

@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"isthmus.dev/isthmus/mesh"
+	"isthmus.dev/isthmus/mesh/health"
 	"isthmus.dev/isthmus/mesh/traffic"
 )
 
@@ -43,7 +44,7 @@ func Routes(s Seen, self mesh.ClusterName, by func(Ruled) Rule, known []Rule) []
 	row := func(k key) *Route {
 		r := rows[k]
 		if r == nil {
-			r = &Route{Rule: k.Rule, Row: Row{Subject: Subject{Namespace: k.Object.Namespace, Name: k.Object.Name, Cluster: k.cluster}, Calls: &Calls{}, Callers: true, State: Fresh}}
+			r = &Route{Rule: k.Rule, Row: Row{Subject: Subject{Namespace: k.Object.Namespace, Name: k.Object.Name, Cluster: k.cluster}, Calls: &health.Calls{}, Callers: true, State: Fresh}}
 			rows[k], named[k.Rule] = r, true
 		}
 		return r
@@ -52,11 +53,7 @@ func Routes(s Seen, self mesh.ClusterName, by func(Ruled) Rule, known []Rule) []
 		if r.Reporter != traffic.Source || r.Route == "" || r.From != self {
 			continue
 		}
-		calls := Calls{Number: r.Requests, Pace: paceOf(r), Took: r.Buckets}
-		if r.Failed() {
-			calls.Errors = r.Requests
-		}
-		row(key{by(Ruled{r.Service, r.Source.Namespace, r.Route}), r.Destination.Cluster}).Calls.add(&calls)
+		row(key{by(Ruled{r.Service, r.Source.Namespace, r.Route}), r.Destination.Cluster}).Calls.Add(new(CallsOf(r)))
 	}
 	for _, k := range known {
 		if !named[k] {

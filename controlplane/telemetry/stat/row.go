@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"isthmus.dev/isthmus/mesh"
+	"isthmus.dev/isthmus/mesh/health"
 )
 
 // Kind is by what calls are added up: where they went.
@@ -41,24 +42,20 @@ const (
 // Row is what is known of the calls for one subject.
 type Row struct {
 	Subject
-	// Calls is nil while unknown. Each call is in it once, see [Edge.Calls]. Took is what servers took to answer all their
-	// callers, where they tell; else what callers have waited.
-	Calls *Calls
+	// Calls is the sum of [Edge.Calls], or nil while it is unknown.
+	Calls *health.Calls
 	// Callers and Servers tell whose counts are in Calls.
 	Callers, Servers bool
 	Age              time.Duration
 	State            State
 	// Denials are the calls that a proxy denied; nil if none were reported.
-	Denials *DenialSum
-	// Waited is like Calls.Took, as this cluster's clients measured it; nil if none sent a request.
-	Waited *[len(Calls{}.Took)]uint64
+	Denials DenialSum
 }
 
 // Of adds up calls. A routed call counts for the requested service and for its backend.
 // There is also a row for each of known, which has no calls perhaps. The order is that of names.
 func Of(s Seen, kind Kind, known []Subject) []Row {
 	rows := map[Subject]*Row{}
-	served := map[Subject]*Calls{}
 	level := ByCluster // which both ends always know
 	switch kind {
 	case Workloads:
@@ -68,27 +65,17 @@ func Of(s Seen, kind Kind, known []Subject) []Row {
 	}
 	for e := range join(s, andBackends(s.Window.Rows(), s.backends), level) {
 		subject := kind.subject(e)
-		if kind == Workloads && subject.Name == "" {
+		if subject.Name == "" && (kind == Workloads || e.Denials != nil && e.counted().Number == 0) {
 			continue
 		}
 		row := rows[subject]
 		if row == nil {
-			row = &Row{Subject: subject, Calls: &Calls{}}
-			rows[subject], served[subject] = row, &Calls{}
+			row = &Row{Subject: subject, Calls: &health.Calls{}}
+			rows[subject] = row
 		}
-		row.Calls.add(e.Calls())
-		if e.Callers != nil && e.Callers.responses > 0 {
-			if row.Waited == nil {
-				row.Waited = new([len(Calls{}.Took)]uint64)
-			}
-			for i, n := range e.Callers.Took {
-				row.Waited[i] += n
-			}
-		}
-		if e.Servers != nil {
-			served[subject].add(e.Servers)
-		}
-		row.Callers, row.Servers = row.Callers || e.byCallers(), row.Servers || !e.byCallers()
+		row.Calls.Add(new(e.Calls()))
+		row.Denials = row.Denials.merge(e.Denials)
+		row.Callers, row.Servers = row.Callers || !e.ByServers, row.Servers || e.ByServers
 		row.Age = max(row.Age, e.Age)
 		if e.Stale {
 			row.State = Stale
@@ -98,18 +85,12 @@ func Of(s Seen, kind Kind, known []Subject) []Row {
 		if rows[subject] == nil {
 			row := &Row{Subject: subject}
 			if age, stale, heard := s.age(subject.Cluster); heard {
-				row.Calls, row.Servers, row.Age = &Calls{}, true, age
+				row.Calls, row.Servers, row.Age = &health.Calls{}, true, age
 				if stale {
 					row.State = Stale
 				}
 			}
 			rows[subject] = row
-		}
-	}
-	addDenials(rows, &s, kind)
-	for subject, of := range served {
-		if of.Took != (Calls{}).Took {
-			rows[subject].Calls.Took = of.Took
 		}
 	}
 	out := make([]Row, 0, len(rows))

@@ -24,10 +24,10 @@ func TestRowHas4xxAndTheLatencyThatClientsSaw(t *testing.T) {
 		}
 	}
 	row := Of(Seen{Now: now, Window: store.Window(now, time.Minute)}, Services, nil)[0]
-	if all, rejected := row.Calls.Responses(); all != 40 || rejected != 10 || row.Calls.Errors != 0 {
+	if all, rejected := row.Calls.Responses, row.Calls.Rejected; all != 40 || rejected != 10 || row.Calls.Errors != 0 {
 		t.Errorf("%d of %d responses are 4xx, with %d errors; want 10 of 40, and none", rejected, all, row.Calls.Errors)
 	}
-	if row.Waited[slow] != 40 || row.Calls.Took[fast] != 40 {
-		t.Errorf("clients waited %v, and servers took %v", row.Waited, row.Calls.Took)
+	if row.Calls.Waited[slow] != 40 || row.Calls.Took[fast] != 40 {
+		t.Errorf("clients waited %v, and servers took %v", row.Calls.Waited, row.Calls.Took)
 	}
 }

@@ -8,12 +8,15 @@ package stat
 import (
 	"cmp"
 	"iter"
+	"maps"
 	"math"
 	"strings"
+	"sync"
 	"time"
 	"unique"
 
 	"isthmus.dev/isthmus/controlplane/telemetry"
+	"isthmus.dev/isthmus/federation/observe"
 	"isthmus.dev/isthmus/mesh"
 	"isthmus.dev/isthmus/mesh/health"
 	"isthmus.dev/isthmus/mesh/traffic"
@@ -34,8 +37,11 @@ type Seen struct {
 	Window telemetry.Window
 	// Apart is the time between two reports of each other cluster; one that is missing tells as often as proxies do.
 	Apart map[mesh.ClusterName]time.Duration
+	// Reported are the failures that other clusters report for the same time, if any.
+	Reported []observe.Row
 
-	backends func(Service) bool // the backends at which routed requests count too; nil: none
+	sessions func() map[Service]bool // see findSessions
+	backends func(Service) bool      // the backends at which routed requests count too; nil: none
 }
 
 // Look takes all that Edges looks at out of a store; apart is [Seen].Apart.
@@ -71,89 +77,61 @@ func (s Service) compare(o Service) int {
 	return cmp.Or(cmp.Compare(s.Namespace, o.Namespace), cmp.Compare(s.Name, o.Name))
 }
 
-// Calls is what one end has counted.
-type Calls struct {
-	// Number is that of requests and of TCP connections that have ended.
-	Number, Errors uint64
-	// Attempts are those that callers made. Of calls that only the server tells of they are as many as have arrived.
-	Attempts uint64
-	// Pace is how often such calls end lately, see [telemetry.Row].PerSecond: in thousandths of one a second, so that sums take little room.
-	Pace uint64
-	// Took is by [traffic.Counts].Buckets.
-	Took [len(traffic.Bounds) + 1]uint64
-	// Open are the long connections and streams at the window's end. Interrupted are the sessions among Number that the mesh cut;
-	// they are not among Errors.
-	Open, Interrupted uint64
-	// sent and received are the bytes of TCP connections, in the unit of Pace.
-	sent, received uint64
-	// responses are the requests whose status is known here, and rejected those with a 4xx.
-	responses, rejected uint64
-}
-
-// PerSecond is Pace as people say it.
-func (c *Calls) PerSecond() float64 { return float64(c.Pace) / perThousand }
-
-// BytesPerSecond returns the window's mean rates of TCP bytes to and from clients.
-func (c *Calls) BytesPerSecond() (sent, received float64) {
-	return float64(c.sent) / perThousand, float64(c.received) / perThousand
-}
-
-// Responses returns the number of requests whose status is known, and of those with a 4xx. Other clusters report no statuses.
-func (c *Calls) Responses() (all, rejected uint64) { return c.responses, c.rejected }
-
-const perThousand = 1000
-
-// paceOf is the Pace of a row.
-func paceOf(r *telemetry.Row) uint64 { return uint64(math.Round(r.PerSecond * perThousand)) }
-
-// sparse is c in little room; [callsOf] takes it out.
-func (c *Calls) sparse() traffic.Sparse {
-	all := [numbers]uint64{c.Number, c.Errors, c.Attempts, c.Pace, c.Open, c.Interrupted, c.sent, c.received, c.responses, c.rejected}
-	copy(all[numbers-len(c.Took):], c.Took[:])
-	return traffic.SparseOf(all[:])
-}
-
-// numbers are in Calls.
-const numbers = 10 + len(Calls{}.Took)
-
-func callsOf(kept traffic.Sparse) Calls {
-	var all [numbers]uint64
-	kept.To(all[:])
-	return Calls{
-		Number: all[0], Errors: all[1], Attempts: all[2], Pace: all[3], Open: all[4], Interrupted: all[5], sent: all[6], received: all[7],
-		responses: all[8], rejected: all[9], Took: [len(Calls{}.Took)]uint64(all[10:]),
+// CallsOf returns the counts of one row. Only an [Edge] has what follows from several rows, such as excused errors.
+func CallsOf(r *telemetry.Row) health.Calls {
+	c := health.Calls{
+		Number: r.Ended(), Attempts: r.Tried(&r.Counts), Open: r.Open, Responses: r.Requests, WouldDeny: r.WouldDeny,
+		Pace: uint64(math.Round(r.PerSecond * health.Milli)),
 	}
-}
-
-func (c *Calls) add(o *Calls) {
-	c.Number += o.Number
-	c.Errors += o.Errors
-	c.Attempts += o.Attempts
-	c.Pace += o.Pace
-	c.Open += o.Open
-	c.Interrupted += o.Interrupted
-	c.sent += o.sent
-	c.received += o.received
-	c.responses += o.responses
-	c.rejected += o.rejected
-	for i, n := range o.Took {
-		c.Took[i] += n
+	c.Deny(r.Denial.Reason, r.Denied)
+	if r.Failed() {
+		c.Errors = c.Number
 	}
+	if r.Code/100 == 4 {
+		c.Rejected = r.Requests
+	}
+	if r.Reporter == traffic.Source {
+		c.Waited = r.Buckets
+	} else {
+		c.Took = r.Buckets
+	}
+	return c
 }
 
-// Tolerated is the share of calls that may fail before a service counts as failing; the alert IsthmusCallsFail has it, too.
-const Tolerated = health.Tolerated
+// findSessions prepares [Seen.inSession] for the present window. It reads the rows only when a connection has failed.
+func (s *Seen) findSessions() {
+	if s.sessions != nil {
+		return
+	}
+	rows := s.Window.Rows()
+	s.sessions = sync.OnceValue(func() map[Service]bool {
+		open, data := map[Service]bool{}, map[Service]bool{}
+		for r := range rows {
+			if r.Protocol == mesh.TCP && r.Reporter != traffic.Passing {
+				to := ServiceOf(cmp.Or(r.Backend, r.Service))
+				open[to], data[to] = open[to] || r.Open > 0, data[to] || r.Sent+r.Received > 0
+			}
+		}
+		maps.DeleteFunc(open, func(to Service, _ bool) bool { return !data[to] })
+		return open
+	})
+}
 
-// Failing tells whether too many have failed.
-func (c *Calls) Failing() bool {
-	return health.Calls{Number: c.Number, Errors: c.Errors}.State() == health.Failing
+// inSession reports whether the service of a series has open TCP sessions that carry data.
+func (s *Seen) inSession(of *traffic.Series) bool {
+	return s.sessions()[ServiceOf(cmp.Or(of.Backend, of.Service))]
 }
 
 // side is what one end tells of the calls of an edge.
 type side struct {
-	counted             traffic.Sparse // [Calls]: of a large federation there are tens of thousands of sides
-	early, late         uint64         // see [telemetry.Row]
-	unproxied           uint64         // calls that a pod without our proxy has served
+	counted             traffic.Sparse // [health.Calls]: of a large federation there are tens of thousands of sides
+	denials             DenialSum
+	suspects            uint64 // see [suspect]
+	failedConnections   uint64 // the errors that are TCP's
+	client              bool   // clients counted them
+	partial             bool   // these are only the failures that no server saw
+	early, late         uint64 // see [telemetry.Row]
+	unproxied           uint64 // calls that a pod without our proxy has served
 	from                mesh.ClusterName
 	inUse               bool   // see [telemetry.Row.InUse]
 	told                bool   // by another cluster
@@ -167,10 +145,10 @@ type side struct {
 	callers int
 }
 
-func (s *side) add(c *Calls) {
-	sum := callsOf(s.counted)
-	sum.add(c)
-	s.counted = sum.sparse()
+func (s *side) add(c *health.Calls) {
+	sum := health.Unpack(s.counted)
+	sum.Add(c)
+	s.counted = sum.Pack()
 }
 
 // mtls is nil where no call tells.
@@ -181,48 +159,60 @@ func (s *side) mtls() *bool {
 	return new(!s.clear)
 }
 
-// fold adds up what each side of all calls has counted.
-func fold(rows iter.Seq[*telemetry.Row], w *telemetry.Window, level Level) (callers, servers map[ends]*side, also aliases) {
-	callers, servers, also = map[ends]*side{}, map[ends]*side{}, aliases{}
-	cut, perByte := interruptions{}, perThousand/max(1, w.Span.Seconds())
+// folded is what each side of all calls has counted.
+type folded struct {
+	callers, servers map[ends]*side
+	also             aliases
+	denials          []telemetry.Row
+	// edges are the sides that become edges: the callers, and the servers that match none.
+	edges map[ends]*side
+}
+
+// fold adds up rows by side.
+func fold(s *Seen, rows iter.Seq[*telemetry.Row], level Level) *folded {
+	f, w := &folded{callers: map[ends]*side{}, servers: map[ends]*side{}, also: aliases{}}, &s.Window
+	cut, perByte := interruptions{}, health.Milli/max(1, w.Span.Seconds())
 	for r := range rows {
-		if r.Denial.Reason != "" {
+		of := f.callers
+		switch {
+		case r.Denial.Reason != "":
+			if r.Denied+r.WouldDeny > 0 {
+				f.denials = append(f.denials, *r)
+			}
 			continue
-		}
-		of := callers
-		switch r.Reporter {
-		case traffic.Passing:
+		case r.Reporter == traffic.Passing:
 			cut.add(r, nil)
 			continue
-		case traffic.Destination:
-			of = servers
+		case r.Reporter == traffic.Destination:
+			of = f.servers
 		}
 		k := level.ends(&r.Series)
 		one := of[k]
 		if one == nil {
-			one = &side{from: r.From, told: r.From != w.Self}
+			one = &side{from: r.From, told: r.From != w.Self, client: r.Reporter == traffic.Source}
 			of[k] = one
 		}
 		one.routed = one.routed || r.Backend != "" && r.Backend == r.Service
-		if r.Reporter == traffic.Source {
-			also.add(r, k)
+		if one.client {
+			f.also.add(r, k)
 		}
-		number := r.Ended()
-		calls := Calls{Number: number, Attempts: r.Tried(&r.Counts), Pace: paceOf(r), Took: r.Buckets, Open: r.Open}
-		if !one.told {
-			calls.responses = r.Requests
+		calls, number, inUse := CallsOf(r), r.Ended(), r.InUse()
+		if one.told { // its statuses are placeholders
+			calls.Responses, calls.Rejected = 0, 0
 		}
-		if r.Code/100 == 4 {
-			calls.rejected = calls.responses
-		}
-		inUse := r.InUse()
 		if inUse {
-			one.inUse, calls.sent, calls.received = true, uint64(float64(r.Sent)*perByte), uint64(float64(r.Received)*perByte)
+			one.inUse, calls.Sent, calls.Received = true, uint64(float64(r.Sent)*perByte), uint64(float64(r.Received)*perByte)
+		}
+		if r.Protocol == mesh.TCP && calls.Errors > 0 {
+			one.failedConnections += number
+			if s.inSession(&r.Series) {
+				calls.Excused = number
+			}
+		}
+		if suspect(&r.Series) {
+			one.suspects += number
 		}
 		cut.add(r, one)
-		if r.Failed() {
-			calls.Errors = number
-		}
 		one.add(&calls)
 		if !one.told && unproxied(&r.Series) {
 			one.unproxied += number
@@ -243,7 +233,7 @@ func fold(rows iter.Seq[*telemetry.Row], w *telemetry.Window, level Level) (call
 		}
 	}
 	cut.attribute()
-	return callers, servers, also
+	return f
 }
 
 // reached reports whether a client's row shows a server. A call that ended during its handshake has no principal either.

@@ -10,6 +10,7 @@ import (
 
 	"isthmus.dev/isthmus/controlplane/telemetry"
 	"isthmus.dev/isthmus/mesh"
+	"isthmus.dev/isthmus/mesh/health"
 	"isthmus.dev/isthmus/mesh/traffic"
 )
 
@@ -60,7 +61,7 @@ const (
 )
 
 // number is as "requests/errors/attempts", or "?".
-func number(c *Calls) string {
+func number(c *health.Calls) string {
 	if c == nil {
 		return "?"
 	}
@@ -352,7 +353,7 @@ func TestTook(t *testing.T) {
 		if len(rows) != 1 || rows[0].Calls.Number != 10 {
 			t.Fatalf("rows %v, want one with 10 requests", rows)
 		}
-		return slices.IndexFunc(rows[0].Calls.Took[:], func(n uint64) bool { return n > 0 })
+		return slices.IndexFunc(new(rows[0].Calls.Latency())[:], func(n uint64) bool { return n > 0 })
 	}
 	add("east", caller, "east/shop/web", 10, 5)
 	if got := longest(); got != 5 {
