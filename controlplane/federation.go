@@ -95,6 +95,7 @@ func (l *leader) newMembership() *admin.Membership {
 		SPIRE:          l.local.Proxies.SPIRE,
 		OwnSPIRE:       l.SPIREDir != "",
 		Gateways:       l.cluster.Gateways,
+		NodeRegions:    l.settings.NodeRegions,
 		Progress:       l.local.Proxies.Follower.Progress,
 		Pulse:          l.local.ExactPulse,
 		WorkloadSocket: l.socket(workloadSocket),

@@ -110,7 +110,7 @@ that the server needs.`,
 				if g.InKubernetes() || recoveryFile != "" {
 					doc.RecoveryFile = saveRecoveryFile(ctx, &g.Printer, cp, cmp.Or(recoveryFile, "isthmus-recovery-"+federation+".age"))
 				}
-				defer command.SayMissing(ctx, g, cp)
+				defer command.SayEntered(ctx, g, cp)
 				return g.Printer.Print(terminal.View{Doc: doc, Names: []string{"cluster/" + args[0]}, Text: func(p *terminal.Printer) {
 					p.Printf("cluster %s is the authority of federation %s\n", doc.Cluster, doc.Federation)
 					if doc.RecoveryFile != "" {
@@ -125,7 +125,7 @@ that the server needs.`,
 		},
 	}
 	c.Flags().StringVar(&federation, "federation", "", "DNS name of the federation, with at least two labels")
-	c.Flags().StringVar(&region, "region", "", "region of this cluster")
+	c.Flags().StringVar(&region, "region", "", command.RegionUsage)
 	c.Flags().StringSliceVar(&gateways, "gateway", nil, "HOST:PORT of this cluster's east-west gateway, as other clusters reach it; repeatable")
 	c.Flags().StringVar(&passphraseFile, "passphrase-file", "", "file with the passphrase for the recovery file, - for stdin (default: generate one)")
 	c.Flags().StringVar(&recoveryFile, "recovery-file", "", "path to write the recovery file to (default on Kubernetes: isthmus-recovery-FEDERATION.age)")
@@ -196,7 +196,7 @@ With --ca spire, the join token stays unused until the SPIRE server is ready.`,
 				for _, warning := range response.GetWarnings() {
 					g.Printer.Progressf("isthmus: warning: %s", terminal.Clean(warning))
 				}
-				defer command.SayMissing(ctx, g, cp)
+				defer command.SayEntered(ctx, g, cp)
 				return g.Printer.Print(terminal.View{Doc: doc, Names: []string{"cluster/" + doc.Cluster}, Text: func(p *terminal.Printer) {
 					again := ""
 					if doc.Rejoined {
@@ -211,7 +211,7 @@ With --ca spire, the join token stays unused until the SPIRE server is ready.`,
 		},
 	}
 	c.Flags().StringVar(&token, "token", "", "join token, or - to read it from stdin")
-	c.Flags().StringVar(&region, "region", "", "region of this cluster")
+	c.Flags().StringVar(&region, "region", "", command.RegionUsage)
 	c.Flags().StringSliceVar(&gateways, "gateway", nil, "HOST:PORT of this cluster's east-west gateway, as other clusters reach it; repeatable")
 	ca.add(c)
 	command.Must(c.MarkFlagRequired("token"))

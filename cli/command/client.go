@@ -2,6 +2,7 @@ package command
 
 import (
 	"bytes"
+	"cmp"
 	"compress/gzip"
 	"context"
 	"errors"
@@ -69,10 +70,17 @@ func EachCluster[T any](stream grpc.ServerStreamingClient[T], take func(*T) erro
 	}
 }
 
-// SayMissing says which pods have to start anew to get the sidecars that they are to have, now that the cluster is in a federation.
-func SayMissing(ctx context.Context, g *Globals, cp Client) {
+// RegionUsage describes the flag --region of the commands that create or join a federation.
+const RegionUsage = "region of this cluster (default for a new member on Kubernetes: its nodes' label topology.kubernetes.io/region)"
+
+// SayEntered follows a command that has created or joined a federation on Kubernetes. It names the cluster's region, which may
+// come from the nodes, and the pods that need a restart to get their sidecars.
+func SayEntered(ctx context.Context, g *Globals, cp Client) {
 	if !g.InKubernetes() {
 		return
+	}
+	if status, _ := cp.Federation.Status(ctx, &adminpb.StatusRequest{}); status.GetFederation() != "" {
+		g.Printer.Progressf("region: %s", cmp.Or(terminal.Clean(status.GetRegion()), "none"))
 	}
 	response, err := cp.Mesh.Check(ctx, &adminpb.CheckRequest{})
 	if err != nil {

@@ -34,9 +34,7 @@ func declaredIn(values map[string]any) founding {
 func (f founding) withValues(values map[string]any) (founding, error) {
 	declared := declaredIn(values)
 	if !declared.declared {
-		if f.region == "" {
-			f.region = declared.region
-		}
+		f.region = declared.region // adoptRegion has put the flag there
 		return f, nil
 	}
 	differs := f.federation != "" && (declared.joinSecret != "" || f.federation != declared.federation || f.cluster != declared.cluster)
@@ -79,7 +77,7 @@ func enterFederation(ctx context.Context, g *command.Globals, progress *rollout,
 		if err := enter(ctx, g, cp, f, doc); err != nil {
 			return err
 		}
-		command.SayMissing(ctx, g, cp)
+		command.SayEntered(ctx, g, cp)
 		return nil
 	})
 }

@@ -109,11 +109,14 @@ func newInstall(g *command.Globals, open command.Opener) *cobra.Command {
 			}
 			apis.values = valuesFromEnv(g)
 			documents, err := manifestsOver(apis.values, files, slices.Concat(set, more))
-			if err == nil && adoptProfileFederation(apis.values, documents, found) {
-				documents, err = manifestsOver(apis.values, nil, nil)
-			}
 			if err != nil {
 				return err
+			}
+			region, names := adoptRegion(apis.values, found.region), adoptProfileFederation(apis.values, documents, found)
+			if region || names {
+				if documents, err = manifestsOver(apis.values, nil, nil); err != nil {
+					return err
+				}
 			}
 			if found, err = found.withValues(apis.values); err != nil {
 				return err
@@ -145,7 +148,7 @@ func newInstall(g *command.Globals, open command.Opener) *cobra.Command {
 	c.MarkFlagsMutuallyExclusive("crds", "skip-crds")
 	c.Flags().StringVar(&found.cluster, "cluster", "", "name of this cluster in the new federation")
 	c.Flags().StringVar(&found.federation, "federation", "", "create a federation with this DNS name (at least two labels)")
-	c.Flags().StringVar(&found.region, "region", "", "region of this cluster")
+	c.Flags().StringVar(&found.region, "region", "", command.RegionUsage)
 	c.Flags().StringVar(&found.recovery, "recovery-file", "", "path to write the recovery file to (default: isthmus-recovery-FEDERATION.age)")
 	dns.addFlag(c)
 	g.ReadsIstio(c)

@@ -24,9 +24,16 @@ func adoptProfileFederation(values map[string]any, documents []byte, flags found
 	if own.federation == "" && own.cluster == "" && flags.federation != "" {
 		federation = map[string]any{"name": flags.federation, "cluster": flags.cluster}
 	}
-	if own.region == "" && flags.region != "" {
-		federation["region"] = flags.region
-	}
 	chart.Merge(values, map[string]any{"federation": federation})
+	return true
+}
+
+// adoptRegion copies --region into values, so that it also applies to a later join. It leaves the region of a declared
+// membership, which the flag may not contradict. It reports whether it changed values.
+func adoptRegion(values map[string]any, region string) bool {
+	if own := declaredIn(values); region == "" || own.declared && own.region != "" {
+		return false
+	}
+	chart.Merge(values, map[string]any{"federation": map[string]any{"region": region}})
 	return true
 }

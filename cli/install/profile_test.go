@@ -21,3 +21,12 @@ func TestDemoProfileFoundsFederation(t *testing.T) {
 		}
 	}
 }
+
+func TestRegionFlagReachesALaterJoin(t *testing.T) {
+	for _, flags := range []string{"", "--set federation.joinTokenSecret=join", "--set federation.region=eu"} {
+		out, errs, code := (&platform{}).in(t, strings.Fields("install -o yaml --skip-crds --region us "+flags)...)
+		if code != 0 || !strings.Contains(out, `"--region=us"`) {
+			t.Errorf("%q: exit %d, or the control plane does not get the region: %s", flags, code, errs)
+		}
+	}
+}

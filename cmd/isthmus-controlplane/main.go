@@ -96,7 +96,7 @@ Unless GOMEMLIMIT is set, the Go runtime's soft memory limit is 90% of the cgrou
 	f.BoolVar(&requireAdmin, "require-admin-permission", true, "with --kubernetes, require Role isthmus-admin for commands that change membership, trust or credentials")
 	f.StringVar(&inside.Federation.Name, "federation", "", "with --kubernetes and --cluster, create a federation with this DNS name unless the cluster is already in one")
 	f.StringVar(&inside.Federation.Cluster, "cluster", "", "with --kubernetes, the name of this cluster in --federation")
-	f.StringVar(&inside.Federation.Region, "region", "", "with --federation or --join-token-secret, the region of this cluster")
+	f.StringVar(&inside.Federation.Region, "region", "", "with --kubernetes, the region with which this cluster creates or joins a federation (default: from its nodes' label)")
 	f.StringVar(&inside.Federation.JoinTokenSecret, "join-token-secret", "", "with --kubernetes, join a federation instead of creating one, with the key 'token' of this Secret in isthmus-system")
 	f.StringVar(&inside.Federation.Via, "via", "", "with --kubernetes, comma-separated hubs through which other clusters reach this one, instead of the gateway's Service")
 	f.StringVar(&inside.WebhookListen, "webhook-listen", inside.WebhookListen, "with --kubernetes, serve the admission webhooks on HOST:PORT")

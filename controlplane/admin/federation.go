@@ -12,6 +12,7 @@ import (
 	"isthmus.dev/isthmus/controlplane/platform"
 	"isthmus.dev/isthmus/federation"
 	"isthmus.dev/isthmus/federation/audit"
+	"isthmus.dev/isthmus/federation/document"
 	"isthmus.dev/isthmus/federation/gossip"
 	"isthmus.dev/isthmus/federation/join"
 	"isthmus.dev/isthmus/federation/membership"
@@ -35,6 +36,8 @@ type MembershipConfig struct {
 	OwnSPIRE bool
 	// Gateways is platform.Cluster.Gateways.
 	Gateways func(ctx context.Context, given []string) ([]string, error)
+	// NodeRegions is platform.Settings.NodeRegions.
+	NodeRegions func(context.Context) ([]string, error)
 	// Progress reports how far this cluster's proxies have followed the federation document.
 	Progress func() rotation.Proxies
 	// Pulse returns this cluster's health summary; nil while it is unknown.
@@ -116,6 +119,15 @@ func (o *Membership) found(ctx context.Context, r *adminpb.InitRequest, unattend
 	}
 	if request.Gateways, err = o.awaitGateways(ctx, request.Gateways, r.GetNoWait()); err != nil {
 		return nil, err
+	}
+	if request.Region == "" && o.NodeRegions != nil {
+		labels, err := o.NodeRegions(ctx)
+		if err != nil {
+			return nil, err
+		}
+		if request.Region, err = document.RegionOfNodes(labels); err != nil {
+			return nil, hint.Code(err, "usage")
+		}
 	}
 	founded, err := o.membership.Found(request)
 	if err != nil {
@@ -206,6 +218,11 @@ func (o *Membership) Join(ctx context.Context, r *adminpb.JoinRequest) (*adminpb
 	}
 	if token, _ := join.Decode(request.Token); len(token.GetVia()) == 0 { // CheckJoin has decoded it
 		if request.Gateways, err = o.awaitGateways(ctx, request.Gateways, r.GetNoWait()); err != nil {
+			return nil, err
+		}
+	}
+	if request.Region == "" && o.NodeRegions != nil {
+		if request.NodeRegions, err = o.NodeRegions(ctx); err != nil {
 			return nil, err
 		}
 	}

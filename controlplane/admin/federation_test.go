@@ -41,3 +41,32 @@ func TestOnlyValidRequestsWaitForTheGatewayAddress(t *testing.T) {
 		expect("a member", f.InitUnattended(t.Context(), request), join.CodeMember, 5)
 	})
 }
+
+func TestFirstClusterTakesTheRegionOfItsNodes(t *testing.T) {
+	for _, c := range []struct {
+		given     string
+		nodes     []string
+		want, err string
+	}{
+		{},
+		{nodes: []string{"eu-west-1"}, want: "eu-west-1"},
+		{nodes: []string{"eu", "us"}, given: "ap", want: "ap"},
+		{nodes: []string{"eu", "us"}, err: "usage"},
+	} {
+		m, err := membership.Open(membership.Config{Dir: t.TempDir()})
+		if err != nil {
+			t.Fatal(err)
+		}
+		f := &Membership{membership: m, MembershipConfig: MembershipConfig{
+			Gateways:    func(context.Context, []string) ([]string, error) { return []string{"192.0.2.1:15443"}, nil },
+			NodeRegions: func(context.Context) ([]string, error) { return c.nodes, nil },
+		}}
+		err = f.InitUnattended(t.Context(), &adminpb.InitRequest{Cluster: "east", Federation: "mesh.example.com", Region: c.given})
+		if hint.CodeOf(err) != c.err || (m.Trust() == nil) != (c.err != "") {
+			t.Fatalf("%+v: error %v, federation %v", c, err, m.Trust())
+		}
+		if err == nil && m.Trust().Members[0].Region != c.want {
+			t.Errorf("%+v: the region is %q", c, m.Trust().Members[0].Region)
+		}
+	}
+}

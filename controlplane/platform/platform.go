@@ -103,6 +103,8 @@ type Settings struct {
 	AdminAccess Access
 	// Backup copies the registry and the data directory; nil if the platform has its own means.
 	Backup func(context.Context) (*backup.Archive, error)
+	// NodeRegions returns the regions that the cluster's nodes name, for a new member that is given none. Nil without nodes.
+	NodeRegions func(context.Context) ([]string, error)
 }
 
 // ControlPlane is what a platform's parts may ask of the rest of the control plane.

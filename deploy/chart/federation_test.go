@@ -7,7 +7,8 @@ import (
 
 func TestFederationAndLeaderElectionValues(t *testing.T) {
 	for _, c := range []struct{ set, want, unwanted, wantError string }{
-		{set: "federation.region=eu", want: "kind: FlowSchema", unwanted: "--region"},
+		{set: "federation.region=eu", want: "--region=eu", unwanted: "--federation"},
+		{set: "federation.region=", want: "kind: FlowSchema", unwanted: "--region"},
 		{set: "federation.drain=true", want: "- --drain\n", unwanted: "--federation"},
 		{set: "federation.drain=false", unwanted: "- --drain\n"},
 		{set: "rootCA.rotationInterval=90d", want: "- --root-rotation-interval=90d\n", unwanted: "--federation"},

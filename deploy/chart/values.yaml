@@ -70,7 +70,7 @@ federation:
   # @schema {pattern: "^([a-z0-9]([-a-z0-9]{0,61}[a-z0-9])?)?$"}
   # @default ""
   cluster:
-  # The region of this cluster, which determines the failover order.
+  # The region of this cluster, which determines the failover order. Empty means the nodes' label `topology.kubernetes.io/region`.
   region: ""
   # The name of a Secret in isthmus-system whose key `token` holds a join token. You can create or replace the Secret after the
   # installation.

@@ -2,4 +2,4 @@
 federation:
   name: mesh.example.com
   cluster: east
-  region: eu
+  region: eu # omit it to use the nodes' label topology.kubernetes.io/region

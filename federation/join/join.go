@@ -62,6 +62,8 @@ type Config struct {
 	Once bool
 	// WithoutState tells the authority that a cluster with a rejoin token no longer has its keys and catalogue versions.
 	WithoutState bool
+	// NodeRegions are the values of the nodes' region label, for a new member whose region is not given or pinned.
+	NodeRegions []string
 }
 
 // Phase is one step and how long it took.
@@ -237,7 +239,7 @@ func (j *joining) try(ctx context.Context, gateway string) (*Result, error) {
 	j.phase("handshake")
 
 	request := &joinpb.AdmitRequest{TokenId: j.token.Id, Csr: j.csr, Nonce: random(nonceLen), Region: j.Region, Gateways: j.Gateways}
-	request.WithoutState = j.WithoutState
+	request.WithoutState, request.NodeRegions = j.WithoutState, j.NodeRegions
 	key := deriveKey(j.token.Secret, j.token.Id)
 	request.Mac = requestMAC(key, exp, mesh.ClusterName(j.token.Cluster), request)
 	response, err := admit(ctx, conn, request)

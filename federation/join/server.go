@@ -151,6 +151,21 @@ func (s *Server) Admit(ctx context.Context, r *joinpb.AdmitRequest) (*joinpb.Adm
 	return response, nil
 }
 
+// region returns the token's region, else the request's, else that of a new member's nodes. Empty keeps a member's region.
+func (p *proven) region(r *joinpb.AdmitRequest) (string, error) {
+	if err := document.CheckRegion(r.Region); err != nil {
+		return "", err
+	}
+	if pinned := p.rec.Region; pinned != "" && r.Region != "" && r.Region != pinned {
+		err := fmt.Errorf("the join token for cluster %q is for region %q, not %q", p.rec.Cluster, pinned, r.Region)
+		return "", hint.Wrap(err, "omit --region, or create another token on the authority cluster")
+	}
+	if given := cmp.Or(p.rec.Region, r.Region); given != "" || p.rec.Rejoin {
+		return given, nil
+	}
+	return document.RegionOfNodes(r.NodeRegions)
+}
+
 // admit checks what the request asks for, uses the token up and has the authority sign, in this order: a request that
 // can be seen to be useless does not cost the token.
 func (s *Server) admit(ctx context.Context, admitter Admitter, p *proven, r *joinpb.AdmitRequest) (*Admitted, error) {
@@ -162,12 +177,9 @@ func (s *Server) admit(ctx context.Context, admitter Admitter, p *proven, r *joi
 	if err != nil {
 		return nil, invalid(err)
 	}
-	if err := document.CheckRegion(r.Region); err != nil {
+	region, err := p.region(r)
+	if err != nil {
 		return nil, invalid(err)
-	}
-	if pinned := p.rec.Region; pinned != "" && r.Region != "" && r.Region != pinned {
-		err := fmt.Errorf("the join token for cluster %q is for region %q, not %q", p.rec.Cluster, pinned, r.Region)
-		return nil, invalid(hint.Wrap(err, "omit --region, or create another token on the authority cluster"))
 	}
 	if len(p.rec.Via) > 0 && len(gateways) > 0 {
 		err := fmt.Errorf("the join token for cluster %q gives it an address at a hub, but the cluster has sent addresses of its own", p.rec.Cluster)
@@ -175,7 +187,7 @@ func (s *Server) admit(ctx context.Context, admitter Admitter, p *proven, r *joi
 	}
 	// The name and the grants are the token's, whatever the request says.
 	a := Admission{
-		Cluster: mesh.ClusterName(p.rec.Cluster), Region: cmp.Or(p.rec.Region, r.Region), Gateways: gateways, Namespaces: p.rec.Namespaces, Rejoin: p.rec.Rejoin, Key: key,
+		Cluster: mesh.ClusterName(p.rec.Cluster), Region: region, Gateways: gateways, Namespaces: p.rec.Namespaces, Rejoin: p.rec.Rejoin, Key: key,
 		Delegates: ca.AsksToDelegate(r.Csr), WithoutState: r.WithoutState, Rotate: p.rec.Rotate, Via: p.rec.Via,
 	}
 	hash, err := ca.KeyHash(key)

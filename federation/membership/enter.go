@@ -203,6 +203,8 @@ type JoinRequest struct {
 	Delegates bool
 	// Once is join.Config.Once.
 	Once bool
+	// NodeRegions is join.Config.NodeRegions.
+	NodeRegions []string
 }
 
 // CheckFound returns the errors of Found that waiting cannot fix. It changes nothing.
@@ -239,7 +241,7 @@ func (m *Membership) Join(ctx context.Context, r JoinRequest) (*join.Result, err
 	rebuilt := again && m.roster.Current() == nil
 	result, err := join.Join(ctx, join.Config{
 		Token: r.Token, Self: r.Cluster, Region: r.Region, Gateways: r.Gateways, Dial: r.Dial, Now: m.now, Delegates: r.Delegates, Once: r.Once,
-		WithoutState: rebuilt,
+		WithoutState: rebuilt, NodeRegions: r.NodeRegions,
 		Key: func() (_ crypto.Signer, err error) {
 			key, err = m.joiningKey()
 			return key, err

@@ -189,7 +189,10 @@ type AdmitRequest struct {
 	Region   string   `protobuf:"bytes,5,opt,name=region,proto3" json:"region,omitempty"`
 	Gateways []string `protobuf:"bytes,6,rep,name=gateways,proto3" json:"gateways,omitempty"`
 	// The cluster rejoins without its earlier state. Only TLS protects this field: earlier releases compute the MAC without it.
-	WithoutState  bool `protobuf:"varint,7,opt,name=without_state,json=withoutState,proto3" json:"without_state,omitempty"`
+	WithoutState bool `protobuf:"varint,7,opt,name=without_state,json=withoutState,proto3" json:"without_state,omitempty"`
+	// The values of the nodes' region label. They give a new member its region if neither the token nor the request names one.
+	// The authority decides, because only it knows the token's region. Only TLS protects this field too.
+	NodeRegions   []string `protobuf:"bytes,8,rep,name=node_regions,json=nodeRegions,proto3" json:"node_regions,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -271,6 +274,13 @@ func (x *AdmitRequest) GetWithoutState() bool {
 		return x.WithoutState
 	}
 	return false
+}
+
+func (x *AdmitRequest) GetNodeRegions() []string {
+	if x != nil {
+		return x.NodeRegions
+	}
+	return nil
 }
 
 type AdmitResponse struct {
@@ -669,7 +679,7 @@ const file_api_peer_joinpb_join_proto_rawDesc = "" +
 	"namespaces\x12\x16\n" +
 	"\x06rejoin\x18\f \x01(\bR\x06rejoin\x12\x16\n" +
 	"\x06rotate\x18\r \x01(\bR\x06rotate\x12\x10\n" +
-	"\x03via\x18\x0e \x03(\tR\x03via\"\xbc\x01\n" +
+	"\x03via\x18\x0e \x03(\tR\x03via\"\xdf\x01\n" +
 	"\fAdmitRequest\x12\x19\n" +
 	"\btoken_id\x18\x01 \x01(\fR\atokenId\x12\x10\n" +
 	"\x03csr\x18\x02 \x01(\fR\x03csr\x12\x14\n" +
@@ -677,7 +687,8 @@ const file_api_peer_joinpb_join_proto_rawDesc = "" +
 	"\x03mac\x18\x04 \x01(\fR\x03mac\x12\x16\n" +
 	"\x06region\x18\x05 \x01(\tR\x06region\x12\x1a\n" +
 	"\bgateways\x18\x06 \x03(\tR\bgateways\x12#\n" +
-	"\rwithout_state\x18\a \x01(\bR\fwithoutState\"r\n" +
+	"\rwithout_state\x18\a \x01(\bR\fwithoutState\x12!\n" +
+	"\fnode_regions\x18\b \x03(\tR\vnodeRegions\"r\n" +
 	"\rAdmitResponse\x12\x14\n" +
 	"\x05chain\x18\x01 \x03(\fR\x05chain\x129\n" +
 	"\tdocuments\x18\x02 \x03(\v2\x1b.isthmus.document.v1.SignedR\tdocuments\x12\x10\n" +

@@ -136,6 +136,14 @@ func (c *cluster) rootIssuer() crosscert.Issuer {
 	return NewIssuer(c.client.Dynamic(), c.CertManagerIssuer)
 }
 
+// nodeRegions lets the Helm value federation.region override the nodes' labels, also when a command creates or joins the federation.
+func (c *cluster) nodeRegions(ctx context.Context) ([]string, error) {
+	if c.Federation.Region != "" {
+		return []string{c.Federation.Region}, nil
+	}
+	return c.client.NodeRegions(ctx)
+}
+
 func (c *cluster) Settings() platform.Settings {
 	return platform.Settings{
 		Objects: handing{c.client.Registry(), c.ClusterDomain, c.stack()}, Allocations: c.allocated, Leap: platform.Leap, Keeper: c.secrets, InheritedLedger: true, FinalDeletion: true,
@@ -146,7 +154,7 @@ func (c *cluster) Settings() platform.Settings {
 		Announce: func(_ context.Context, announcement []byte) error {
 			return c.leaders.Write(announcementFile, announcement)
 		},
-		RootIssuer: c.rootIssuer(), Collectors: []prometheus.Collector{c.writes},
+		RootIssuer: c.rootIssuer(), Collectors: []prometheus.Collector{c.writes}, NodeRegions: c.nodeRegions,
 	}
 }
 

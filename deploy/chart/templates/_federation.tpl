@@ -1,4 +1,4 @@
-{{- /* The control plane's arguments for the values under `federation`, as list items. Empty if they declare no membership. */}}
+{{- /* The control plane's arguments for the values under `federation`, as list items. */}}
 {{- define "isthmus.federationArgs" }}
 {{- with .Values.federation }}
 {{- if not .joinTokenSecret }}
@@ -10,11 +10,9 @@
 {{- else if hasPrefix "isth1." .joinTokenSecret }}
 {{- fail "federation.joinTokenSecret is a join token, but must be the name of a Secret that holds the token in its key `token`" }}
 {{- end }}
-{{- if or .name .joinTokenSecret }}
 {{- range $flag, $value := dict "federation" .name "cluster" .cluster "region" .region "join-token-secret" .joinTokenSecret }}
 {{- if $value }}
 - {{ printf "--%s=%v" $flag $value | quote }}
-{{- end }}
 {{- end }}
 {{- end }}
 {{- end }}
