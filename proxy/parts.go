@@ -132,7 +132,10 @@ func (a *Agent) newReporter(link *transport.Uplink) health.Reporter {
 }
 
 func (a *Agent) newKubelet() health.KubeletServer {
-	return health.KubeletServer{Address: a.cfg.Kubelet, Probes: a.cfg.Probes, Ready: a.health.Ready, Serving: a.health.Serving, Log: a.cfg.Log}
+	return health.KubeletServer{
+		Address: a.cfg.Kubelet, Probes: a.cfg.Probes, Ready: a.health.Ready, Serving: a.health.Serving, Register: a.registerTraffic,
+		Log: a.cfg.Log,
+	}
 }
 
 func (a *Agent) newMetrics() *telemetry.MetricsServer {
@@ -148,6 +151,7 @@ func (a *Agent) newMetrics() *telemetry.MetricsServer {
 		Suspects:    a.suspects.Suspects,
 		Loads:       a.loader.Stats,
 		Ready:       a.health.Serving,
+		Register:    a.registerTraffic,
 		Log:         a.cfg.Log,
 	}
 }

@@ -10,10 +10,12 @@ import (
 	hcmv3 "github.com/envoyproxy/go-control-plane/envoy/extensions/filters/network/http_connection_manager/v3"
 	tlsv3 "github.com/envoyproxy/go-control-plane/envoy/extensions/transport_sockets/tls/v3"
 	"google.golang.org/protobuf/types/known/anypb"
+	"google.golang.org/protobuf/types/known/structpb"
 
 	"isthmus.dev/isthmus/mesh"
 	"isthmus.dev/isthmus/rule"
 	"isthmus.dev/isthmus/xds"
+	"isthmus.dev/isthmus/xds/xdsname"
 )
 
 // Ingress are the resources that every ingress gateway has, whatever it serves: what it calls services and other clusters by.
@@ -24,6 +26,13 @@ func Ingress(t *mesh.Trust) Resources {
 	v.egress(out)
 	addMirrorQueue(out)
 	return out
+}
+
+// DrainedMark replaces an ingress gateway's [BlackHole] while the cluster is drained, which tells the agent so.
+func DrainedMark() xds.Resource {
+	c := emptyCluster(BlackHole)
+	c.Metadata = &corev3.Metadata{FilterMetadata: map[string]*structpb.Struct{xdsname.DrainedKey: {}}}
+	return resource(BlackHole, c)
 }
 
 // credentials begins the names of what gateways show: the chain with its key, and the authorities of clients.

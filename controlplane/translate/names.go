@@ -16,7 +16,7 @@ const (
 	inboundListener  = mesh.InboundListener
 	gatewayListener  = xdsname.GatewayListener
 	Passthrough      = "PassthroughCluster" // the original destination, outside of the mesh
-	BlackHole        = "BlackHoleCluster"   // nobody
+	BlackHole        = xdsname.BlackHole    // nobody
 	Dialled          = "dialled"            // the original destination, by mTLS
 	federation       = "federation"
 )

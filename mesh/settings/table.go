@@ -76,6 +76,14 @@ var (
 	AcceptRoutes = row(Setting{Key: "isthmus.dev/accept-routes-from", On: onExport, Type: List, Lenient: true, Default: "none",
 		Doc: "If one of these clusters owns the service, this cluster follows its " +
 			"[exported routes](../tasks/global-traffic.md#split-traffic-for-all-clusters) although it has endpoints of its own."})
+	Drain = row(Setting{Key: "isthmus.dev/drain", On: onExport, Type: Bool, Lenient: true, Default: "false",
+		Doc: "`true` [moves the service's traffic](../tasks/move-service.md) to its other exporters. `isthmus service drain` sets it."})
+	WaivePolicyGap = row(Setting{Key: "isthmus.dev/waive-policy-gap", On: onExport, Type: Bool, Lenient: true, Default: "false",
+		Doc: "`true` stops this cluster's warning that [only some exporters restrict the service](findings.md#ism0357)."})
+	ExposeHealth = row(Setting{Key: "isthmus.dev/expose-health", On: []string{"Gateway"}, Type: Bool, Lenient: true, Default: "false",
+		CopiedTo: []string{"Service", "Pod"}, // by the provisioner
+		Doc: "On a Gateway API Gateway, `true` adds port 15021 to its Service, for a " +
+			"[global load balancer's probes](../tasks/drain.md#leave-a-global-load-balancer)."})
 	Export = row(Setting{Key: "isthmus.dev/export", On: []string{"Namespace", "Service"}, Type: Bool, Lenient: true, Fallback: "false",
 		Default: "false",
 		Doc:     "On Kubernetes, `true` on a Namespace [exports its Services](namespaces.md#export-a-namespace), except those with `false`."})

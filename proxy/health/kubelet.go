@@ -81,7 +81,9 @@ type KubeletServer struct {
 	Ready   func(context.Context) error
 	// Serving is a weaker check than Ready, for a sidecar that has started.
 	Serving func(context.Context) error
-	Log     *slog.Logger
+	// Register adds more paths. It may be nil.
+	Register func(*http.ServeMux)
+	Log      *slog.Logger
 }
 
 // Listen opens the server's port.
@@ -97,6 +99,9 @@ func (s KubeletServer) Listen() (net.Listener, error) {
 func (s KubeletServer) Serve(ctx context.Context, l net.Listener) error {
 	mux := http.NewServeMux()
 	mux.HandleFunc("GET "+ReadyPath, func(w http.ResponseWriter, r *http.Request) { answer(w, s.check(r)) })
+	if s.Register != nil {
+		s.Register(mux)
+	}
 	mux.HandleFunc("GET "+ProbesPath, func(w http.ResponseWriter, r *http.Request) {
 		probe, ok := s.Probes[strings.TrimPrefix(r.URL.Path, ProbesPath)]
 		if !ok {

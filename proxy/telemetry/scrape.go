@@ -47,7 +47,9 @@ type MetricsServer struct {
 	Loads func() (hosts, failures int)
 	// Ready returns why the proxy cannot carry traffic, or nil.
 	Ready func(context.Context) error
-	Log   *slog.Logger
+	// Register adds more paths. It may be nil.
+	Register func(*http.ServeMux)
+	Log      *slog.Logger
 }
 
 // Listen opens the server's port.
@@ -90,6 +92,9 @@ func (s *MetricsServer) Serve(ctx context.Context, l net.Listener) error {
 	mux.HandleFunc("GET /metrics", page)
 	mux.HandleFunc("GET /stats/prometheus", page)
 	s.registerLifecycle(mux)
+	if s.Register != nil {
+		s.Register(mux)
+	}
 	server := httpserver.Config{Handler: mux, WriteTimeout: scrapeLate + 5*time.Second, IdleTimeout: 90 * time.Second, MaxHeaderBytes: 16 << 10, Tune: httpserver.TrackConns, Log: s.Log}
 	if err := httpserver.Serve(ctx, l, server); err != nil {
 		return fmt.Errorf("serve %s: %w", s.Address, err)

@@ -22,6 +22,8 @@ const (
 
 // Envoy clusters.
 const (
+	// BlackHole has no endpoints.
+	BlackHole = "BlackHoleCluster"
 	// OutboundPrefix precedes PORT|SUBSET|HOST.
 	OutboundPrefix = "outbound|"
 	// InboundPrefix precedes a port of the application.
@@ -53,6 +55,9 @@ const (
 	DedicatedKey = "isthmus.dedicated_websockets"
 	// WideKey marks a cluster whose HTTP/2 window a DestinationRule has chosen, so that no memory limit narrows it.
 	WideKey = "isthmus.wide_window"
+	// DrainedKey marks an ingress gateway's [BlackHole] while its cluster is drained. A marker that was an Envoy cluster of its own
+	// would linger after an undrain.
+	DrainedKey = "isthmus.cluster_drained"
 )
 
 // Keys in an endpoint's metadata.

@@ -175,7 +175,11 @@ func (p Plan) layered(id mesh.ProxyID, own Own) (xds.State, Own) {
 		}
 		own.ingress = p.ingress(w, own.ingress)
 		own.calls = p.tell(id.Workload(), denialNames(own.ingress.guard, nil, nil), own.calls)
-		return xds.Union(own.ingress.state, own.calls.state), own
+		state := xds.Union(own.ingress.state, own.calls.state)
+		if p.seen.Drained {
+			state = state.Apply(xds.ClusterType, []resource{translate.DrainedMark()}, nil)
+		}
+		return state, own
 	}
 	own = p.own(id.Workload(), own)
 	return p.allFor(&own), own

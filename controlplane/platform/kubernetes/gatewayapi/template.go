@@ -16,6 +16,7 @@ import (
 	gatewayv1 "sigs.k8s.io/gateway-api/apis/v1"
 
 	"isthmus.dev/isthmus/mesh"
+	"isthmus.dev/isthmus/mesh/settings"
 	"isthmus.dev/isthmus/rule"
 )
 
@@ -25,6 +26,8 @@ const (
 	managedSelector         = labelManaged + "=" + managedBy
 	annotationImage         = "isthmus.dev/gateway-image"
 	annotationServiceType   = "networking.istio.io/service-type"
+	// healthPort is where a gateway's agent responds to probes.
+	healthPort = 15021
 	// drain is how long a terminating pod waits for requests, after Balancer.Deregistration.
 	drain = 30 * time.Second
 )
@@ -80,7 +83,7 @@ func (t Template) objects(gateway *unstructured.Unstructured, listeners []rule.L
 	spec, name := field[gatewayv1.GatewaySpec](gateway, "spec"), nameFor(gateway.GetName())
 	infrastructure := infrastructureOf(gateway)
 	selector := object{mesh.LabelGatewayName: gateway.GetName(), labelManaged: managedBy}
-	service := object{"type": "LoadBalancer", "selector": selector, "ports": servicePorts(listeners)}
+	service := object{"type": "LoadBalancer", "selector": selector, "ports": servicePorts(gateway, listeners)}
 	if kind := cmp.Or(string(infrastructure.Annotations[annotationServiceType]), gateway.GetAnnotations()[annotationServiceType]); kind != "" {
 		service["type"] = kind
 	}
@@ -173,7 +176,7 @@ func (t Template) pod(account string, selector object, infrastructure *gatewayv1
 	}
 }
 
-func servicePorts(listeners []rule.Listener) (ports []any) {
+func servicePorts(gateway *unstructured.Unstructured, listeners []rule.Listener) (ports []any) {
 	byNumber := map[uint32]object{}
 	for _, l := range listeners {
 		if byNumber[l.Port] == nil {
@@ -188,6 +191,11 @@ func servicePorts(listeners []rule.Listener) (ports []any) {
 		byNumber[l.Port]["name"] = fmt.Sprint(prefix, "-", l.Port)
 		if !l.Passes && !l.Whole {
 			byNumber[l.Port]["appProtocol"] = protocol // Knative selects the port to probe by it
+		}
+	}
+	if expose, err := settings.ExposeHealth.Parse(gateway.GetAnnotations()[settings.ExposeHealth.Key]); err == nil && expose.Bool {
+		byNumber[healthPort] = object{
+			"name": "status-port", "port": int64(healthPort), "targetPort": int64(healthPort), "protocol": "TCP", "appProtocol": "tcp",
 		}
 	}
 	for _, number := range slices.Sorted(maps.Keys(byNumber)) {

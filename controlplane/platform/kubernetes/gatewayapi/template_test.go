@@ -67,3 +67,14 @@ func TestServiceIsDualStackOnRequestUnlessRestrictedToIPv4(t *testing.T) {
 		}
 	}
 }
+
+func TestServiceHasTheHealthPortOnRequest(t *testing.T) {
+	for value, want := range map[string]int{"": 0, "false": 0, "yes please": 0, "true": 1} {
+		gateway, _ := stored(t, config.KindAPIGateway, "spec: {gatewayClassName: isthmus}")
+		gateway.SetAnnotations(map[string]string{"isthmus.dev/expose-health": value})
+		ports := items(below(Template{}.objects(gateway, nil)["Service"], "spec"), "ports")
+		if len(ports) != want || want > 0 && ports[0]["targetPort"] != int64(15021) {
+			t.Errorf("%q: the ports are %v", value, ports)
+		}
+	}
+}
