@@ -19,6 +19,7 @@ var changing = []string{
 	"spiffe link", "spiffe link accept", "spiffe link remove",
 	"machine revoke", "machine token create", "machine token revoke",
 	"route set-weight", "route undo", "secret create tls", "secret delete", "service export", "service unexport",
+	"service drain", "service undrain",
 	"trust abort", "trust authority backup", "trust authority recovery", "trust authority restore", "trust authority transfer",
 	"trust resume", "trust root certify", "trust root csr", "trust root import", "trust root remove", "trust root retry", "trust rotate",
 }

@@ -153,6 +153,7 @@ func lowerExport(m *maker) any {
 	export := &mesh.Export{
 		To: m.clusters(settings.ExportTo), RoutesFrom: m.clusters(settings.AcceptRoutes),
 		RequireSidecar: sidecar.Bool, AcceptEdge: sidecar.Set && !sidecar.Bool,
+		Drained: m.setting(settings.Drain).Bool, WaivesPolicyGap: m.setting(settings.WaivePolicyGap).Bool,
 	}
 	export.Labels, export.Annotations = m.exportedMetadata()
 	return export

@@ -41,6 +41,7 @@ func (r *process) allChecks(cluster platform.Cluster, local *observability.Clust
 			checks.Collector(local.Telemetry.Collector),
 			core.Checks(),
 			clusterdrain.Checks(s),
+			checks.ExporterPolicies(s),
 			checks.Hosts(s),
 			checks.IstioTrust(s, now),
 			cluster.Checks(ctx),

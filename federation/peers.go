@@ -88,8 +88,9 @@ type Config struct {
 	Admit func(mesh.ClusterName, *mesh.ExportedService) *rule.Producer
 	// Accepted is what has become here of the rules that a member exports.
 	Accepted func(of mesh.ClusterName) []rule.Acceptance
-	// PreviewDrain predicts where this cluster's traffic goes while a member is drained. Nil: members get no preview.
-	PreviewDrain func(of mesh.ClusterName) (*peerrpc.PreviewDrainResponse, error)
+	// PreviewDrain predicts where this cluster's traffic goes while a member, or one of its services, is drained.
+	// Nil: members get no preview.
+	PreviewDrain func(of mesh.ClusterName, service mesh.ServiceName) (*peerrpc.PreviewDrainResponse, error)
 	// ReportChanges reports what changed about a service here. Nil: members get no report.
 	ReportChanges func(viewer mesh.ClusterName, r *adminrpc.ChangesRequest) *adminrpc.ChangeReport
 	// IstioRoots returns the roots in the setting trustIstio, in DER, and whether that is known yet. Nil: there are none.
@@ -154,7 +155,7 @@ type Core struct {
 	refused    checks.Refusals
 	moved      bell.Bell                        // rung when Members or LeftOut may be others
 	signs      atomic.Pointer[x509.Certificate] // that of the last signer
-	drainMark  atomic.Pointer[drainMark]        // nil before the first catalogue
+	drainMarks atomic.Pointer[drainMarks]       // nil before the first catalogue
 
 	unsupported unsupportedMembers
 

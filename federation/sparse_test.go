@@ -102,7 +102,8 @@ func (s *simulation) commandsReach(a, b *simMember) {
 	if answers := a.core.AskRules(ctx); len(answers) != len(s.members)-1 || !answers[b.name].Unused {
 		s.t.Errorf("AskRules returned %+v, want every member, and %s as unused", answers, b.name)
 	}
-	if !a.core.DrainAcknowledged(false)[b.name] || a.core.PreviewDrain(ctx)[b.name] == nil {
+	acknowledged, _ := a.core.DrainAcknowledged(mesh.ServiceName{}, false)
+	if !acknowledged[b.name] || a.core.PreviewDrain(ctx, mesh.ServiceName{})[b.name] == nil {
 		s.t.Errorf("a drain of %s waits for %s, which does not use it", a.name, b.name)
 	}
 	if _, missing := a.core.Trace(ctx, [16]byte{1}, nil); len(missing) > 0 {

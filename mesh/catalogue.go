@@ -65,6 +65,8 @@ type ExportedService struct {
 	// Draining is set while the exporter's last east-west gateway shuts down, or the cluster is drained. Importers
 	// prefer any other exporter.
 	Draining bool
+	// Drained is that of the exporter's [Export].
+	Drained bool `json:",omitempty"`
 	// VirtualServices and DestinationRules are the producer's routes (JSON of
 	// the whole objects), not yet parsed or restricted.
 	VirtualServices  [][]byte

@@ -123,6 +123,7 @@ const (
 	CodeTwoAPIs          = "ISM0322"
 	CodeBackendLocal     = "ISM0330"
 	CodeExporterUnused   = "ISM0338"
+	CodePolicyGap        = "ISM0357"
 	CodeProxyRejected    = "ISM0291"
 	CodeResourceRejected = "ISM0292"
 )
@@ -301,6 +302,15 @@ func analyzerCodes() []Code {
 			"A cluster exports the service, but this cluster's clients do not fail over to it. Its port has another number or protocol, " +
 				"or a route leads only to backends that it does not export and cannot fall back on the service there.",
 			"Give the port the same number and protocol in every cluster, and export the route's backends from each.",
+		},
+		{
+			CodePolicyGap, "Only some exporters restrict a service", "",
+			"One cluster that exports the service has an ALLOW policy for its pods and another has none, or one has a DENY or CUSTOM " +
+				"policy or a RequestAuthentication that another lacks. A client that the first denies is served whenever it reaches the " +
+				"second. The rules of two ALLOW policies are not compared, and exporters without pods are ignored. " +
+				"The ServiceExport has the condition `PoliciesDiffer`.",
+			"Apply the policies in every cluster that exports the service. If the difference is intended, annotate the ServiceExport " +
+				"in both clusters with `isthmus.dev/waive-policy-gap: \"true\"`.",
 		},
 		{
 			"ISM0339", "Hub is outside a boundary", "",

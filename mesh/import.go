@@ -33,7 +33,7 @@ type Exporter struct {
 	Lost bool
 	// Withdrawn is set if MeshSettings removes the endpoints of the lost exporter. Its ports and rules still apply.
 	Withdrawn bool
-	// Drained is set while the cluster is drained. Its endpoints rank after all others, but before those of lost exporters.
+	// Drained is set while the cluster or its export is drained. Its endpoints rank after all others, but before those of lost exporters.
 	Drained bool `json:",omitempty"`
 	// LatencyBand orders other regions by round trip, lower first. 0 means not measured, and ranks after the others.
 	LatencyBand uint8 `json:",omitempty"`

@@ -4044,7 +4044,9 @@ type Check struct {
 	Message string                 `protobuf:"bytes,3,opt,name=message,proto3" json:"message,omitempty"`
 	Hint    string                 `protobuf:"bytes,4,opt,name=hint,proto3" json:"hint,omitempty"`
 	// The ID of the check whose warning fully explains this one. Tables and pages show only that check.
-	CausedBy      string `protobuf:"bytes,5,opt,name=caused_by,json=causedBy,proto3" json:"caused_by,omitempty"`
+	CausedBy string `protobuf:"bytes,5,opt,name=caused_by,json=causedBy,proto3" json:"caused_by,omitempty"`
+	// Set if the check is about one namespace, whose team may see it.
+	Namespace     string `protobuf:"bytes,6,opt,name=namespace,proto3" json:"namespace,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -4110,6 +4112,13 @@ func (x *Check) GetHint() string {
 func (x *Check) GetCausedBy() string {
 	if x != nil {
 		return x.CausedBy
+	}
+	return ""
+}
+
+func (x *Check) GetNamespace() string {
+	if x != nil {
+		return x.Namespace
 	}
 	return ""
 }
@@ -6452,13 +6461,14 @@ const file_api_adminpb_admin_proto_rawDesc = "" +
 	"\bservices\x18\t \x03(\tR\bservices\x12\x1a\n" +
 	"\brequests\x18\n" +
 	" \x01(\x04R\brequests\x12\x16\n" +
-	"\x06errors\x18\v \x01(\x04R\x06errors\"z\n" +
+	"\x06errors\x18\v \x01(\x04R\x06errors\"\x98\x01\n" +
 	"\x05Check\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x16\n" +
 	"\x06status\x18\x02 \x01(\tR\x06status\x12\x18\n" +
 	"\amessage\x18\x03 \x01(\tR\amessage\x12\x12\n" +
 	"\x04hint\x18\x04 \x01(\tR\x04hint\x12\x1b\n" +
-	"\tcaused_by\x18\x05 \x01(\tR\bcausedBy\"\xc7\x03\n" +
+	"\tcaused_by\x18\x05 \x01(\tR\bcausedBy\x12\x1c\n" +
+	"\tnamespace\x18\x06 \x01(\tR\tnamespace\"\xc7\x03\n" +
 	"\x17RegisterWorkloadRequest\x12\x12\n" +
 	"\x04kind\x18\x01 \x01(\tR\x04kind\x12\x1c\n" +
 	"\tnamespace\x18\x02 \x01(\tR\tnamespace\x12\x12\n" +

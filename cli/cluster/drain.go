@@ -16,6 +16,8 @@ import (
 	"isthmus.dev/isthmus/internal/exit"
 	"isthmus.dev/isthmus/internal/hint"
 	"isthmus.dev/isthmus/internal/terminal"
+	"isthmus.dev/isthmus/mesh"
+	"isthmus.dev/isthmus/mesh/settings"
 )
 
 const (
@@ -73,12 +75,15 @@ func newClusterUndrain(g *command.Globals) *cobra.Command {
 type drainer struct {
 	g       *command.Globals
 	drained bool                          // the state to reach
+	service mesh.ServiceName              // zero for the whole cluster
 	before  *adminrpc.DrainStatusResponse // the preview; nil for undrain
 	client  adminrpc.DrainClient          // nil while disconnected
 	members adminrpc.FederationClient
 	close   func() error
 	carried command.Carried
 }
+
+func (d *drainer) isWhole() bool { return d.service == mesh.ServiceName{} }
 
 func (d *drainer) disconnect() {
 	if d.client != nil {
@@ -103,7 +108,11 @@ func (d *drainer) call(ctx context.Context, rpc func(context.Context) error) err
 
 func (d *drainer) status(ctx context.Context) (s *adminrpc.DrainStatusResponse, err error) {
 	err = d.call(ctx, func(ctx context.Context) (err error) {
-		s, err = d.client.DrainStatus(ctx, &adminrpc.DrainStatusRequest{})
+		if d.isWhole() {
+			s, err = d.client.DrainStatus(ctx, &adminrpc.DrainStatusRequest{})
+		} else {
+			s, err = d.client.ServiceDrainStatus(ctx, &adminrpc.ServiceDrainStatusRequest{Namespace: d.service.Namespace, Name: d.service.Name})
+		}
 		return err
 	})
 	return s, err
@@ -115,11 +124,17 @@ func (d *drainer) confirm(ctx context.Context, yes bool) (err error) {
 		return err
 	}
 	name := d.before.GetCluster()
+	what := "cluster " + name
 	printDrainPreview(&terminal.Printer{Out: d.g.Printer.Err, Err: d.g.Printer.Err}, d.before)
-	err = d.call(ctx, func(ctx context.Context) (err error) {
-		d.carried, err = command.CarriedBy(ctx, d.members, name)
-		return err
-	})
+	if d.isWhole() {
+		err = d.call(ctx, func(ctx context.Context) (err error) {
+			d.carried, err = command.CarriedBy(ctx, d.members, name)
+			return err
+		})
+	} else {
+		what = fmt.Sprintf("service %s in %s", d.service, what)
+		err = checkServiceDrain(d.service, d.before)
+	}
 	if err != nil {
 		return err
 	}
@@ -130,17 +145,22 @@ func (d *drainer) confirm(ctx context.Context, yes bool) (err error) {
 	case yes || d.before.GetDrained():
 		return nil
 	case !terminal.IsTerminal(d.g.In):
-		err := fmt.Errorf("drain cluster %q: confirmation is required, but stdin is not a terminal", name)
+		err := fmt.Errorf("drain %s: confirmation is required, but stdin is not a terminal", what)
 		return hint.Wrap(hint.Code(err, exit.CodeNotAllowed), "nothing was changed; pass --yes to confirm")
 	}
-	return d.g.Confirm(ctx, "drain cluster "+name+"?")
+	return d.g.Confirm(ctx, "drain "+what+"?")
 }
 
 // run sets the flag, waits for its effect and prints the result.
 func (d *drainer) run(ctx context.Context, patience time.Duration) error {
 	began := time.Now()
-	err := d.call(ctx, func(ctx context.Context) error {
-		_, err := d.client.SetDrained(ctx, &adminrpc.SetDrainedRequest{Drained: d.drained})
+	err := d.call(ctx, func(ctx context.Context) (err error) {
+		if d.isWhole() {
+			_, err = d.client.SetDrained(ctx, &adminrpc.SetDrainedRequest{Drained: d.drained})
+		} else {
+			request := &adminrpc.SetServiceDrainedRequest{Namespace: d.service.Namespace, Name: d.service.Name, Drained: d.drained}
+			_, err = d.client.SetServiceDrained(ctx, request)
+		}
 		return err
 	})
 	if err != nil {
@@ -150,20 +170,26 @@ func (d *drainer) run(ctx context.Context, patience time.Duration) error {
 	if err != nil {
 		return err
 	}
-	denials := drainDenials(last)
+	denials, undo := drainDenials(last), "isthmus cluster undrain"
+	var incomplete error
 	if last != nil {
 		doc := docOfDrain(d.before, last, waitsFor == "" && denials == "", time.Since(began))
 		doc.Carried = d.carried
-		if err := d.g.Printer.Print(terminal.View{Doc: doc, Names: []string{"cluster/" + doc.Cluster}, Text: doc.print}); err != nil {
+		name := "cluster/" + doc.Cluster
+		if !d.isWhole() {
+			name, undo = "service/"+d.service.Name, fmt.Sprintf("isthmus service undrain %s -n %s", d.service.Name, d.service.Namespace)
+			incomplete = doc.addService(d.service, last)
+		}
+		if err := d.g.Printer.Print(terminal.View{Doc: doc, Names: []string{name}, Text: doc.print}); err != nil {
 			return err
 		}
 	}
 	if denials != "" {
 		return hint.Wrap(hint.Code(errors.New("the drain has moved traffic into a denial: "+denials), "drain_denied"),
-			"run 'isthmus cluster undrain' to bring it back, then allow those clients in the other cluster; 'isthmus edges' lists the denials")
+			"run '"+undo+"' to bring it back, then allow those clients in the other cluster; 'isthmus edges' lists the denials")
 	}
 	if waitsFor == "" {
-		return nil
+		return incomplete
 	}
 	return hint.Wrap(hint.Code(fmt.Errorf("timed out after %s, waiting for %s", patience, waitsFor), exit.CodeTimeout),
 		"the change is stored and stays in effect; run 'isthmus check' in the clusters named, or repeat the command to go on waiting")
@@ -177,6 +203,10 @@ func (d *drainer) await(parent context.Context, patience time.Duration) (last *a
 	for reported := ""; ctx.Err() == nil; backoff.Sleep(ctx, drainPoll) {
 		s, err := d.status(ctx)
 		switch {
+		case err == nil && s.GetDrained() != d.drained && !d.isWhole() && last == nil: // it has not seen the annotation yet
+		case err == nil && s.GetDrained() != d.drained && !d.isWhole():
+			return nil, "", hint.Wrap(hint.Code(fmt.Errorf("the ServiceExport %s was changed back", d.service), "drain_reversed"),
+				"if a GitOps tool manages it, set the annotation "+settings.Drain.Key+" in Git")
 		case err == nil && s.GetDrained() != d.drained:
 			return nil, "", hint.Wrap(hint.Code(errors.New("another command has reversed this one"), "drain_reversed"),
 				"find out who with: isthmus trust audit --own")

@@ -14,11 +14,11 @@ import (
 	"isthmus.dev/isthmus/internal/terminal"
 )
 
-// drainDoc is what cluster drain and undrain print in JSON.
+// drainDoc is what drain and undrain print in JSON.
 type drainDoc struct {
 	Cluster string `json:"cluster"`
 	Drained bool   `json:"drained"`
-	// Complete is false if the command timed out or saw denials.
+	// Complete is false if the command timed out or saw denials, or if a service still needs its pods.
 	Complete bool              `json:"complete"`
 	Flows    []drainFlowDoc    `json:"flows"`
 	Sessions []drainSessionDoc `json:"sessions"`
@@ -28,6 +28,8 @@ type drainDoc struct {
 	Ms          float64  `json:"ms"`
 	// Carried are the members that have the cluster as a hub.
 	Carried command.Carried `json:"carried,omitempty"`
+	// Service is set if only one service is drained or undrained.
+	Service *drainServiceDoc `json:"service,omitempty"`
 }
 
 // drainFlowDoc is the traffic from one cluster to one host.
@@ -50,6 +52,8 @@ type drainSessionDoc struct {
 	Open uint64 `json:"open"`
 }
 
+const noReport = "no-report"
+
 // stayReasons explain why traffic does not leave a drained cluster.
 var stayReasons = map[string]string{
 	"no-other-exporter": "no other cluster has healthy endpoints",
@@ -59,6 +63,8 @@ var stayReasons = map[string]string{
 	"not-global":        "the cluster.local name is not global",
 	"headless":          "clients address the pods of a headless service",
 	"no-sidecar":        "clients without a sidecar keep their connections",
+	"old-release":       "the clients' cluster runs 0.8.0, which ignores the drain of a service", // until: 10
+	noReport:            "the clients' cluster has not reported its routes",
 }
 
 // docOfDrain describes the last status. before is nil for undrain, which lists no traffic.
@@ -100,8 +106,15 @@ func (d drainDoc) print(p *terminal.Printer) {
 	if len(d.Unreachable) > 0 {
 		p.Progressf("warning: these clusters are not connected, and follow when they are: %s", hint.Several(d.Unreachable, mostNamed))
 	}
+	what, state := "cluster "+cmp.Or(d.Cluster, "(in no federation)"), "drained"
+	if s := d.Service; s != nil {
+		what = fmt.Sprintf("service %s/%s in %s", s.Namespace, s.Name, what)
+		if !d.Complete {
+			state = "not fully drained"
+		}
+	}
 	if !d.Drained {
-		p.Printf("cluster %s is not drained\n", cmp.Or(d.Cluster, "(in no federation)"))
+		p.Printf("%s is not drained\n", what)
 		return
 	}
 	rps, sessions := 0.0, uint64(0)
@@ -111,7 +124,10 @@ func (d drainDoc) print(p *terminal.Printer) {
 	for _, s := range d.Sessions {
 		sessions += s.Open
 	}
-	p.Printf("cluster %s is drained; it still gets %.1f requests/s and has %d open TCP sessions\n", d.Cluster, rps, sessions)
+	p.Printf("%s is %s; it still gets %.1f requests/s and has %d open TCP sessions\n", what, state, rps, sessions)
+	if d.Service != nil {
+		d.Service.print(p, d)
+	}
 	if names := terminal.Map(d.Carried, func(m command.CarriedMember) string { return m.Name }); len(names) > 0 {
 		p.Printf("as a hub, it also still carries the traffic to %s\n", terminal.Clean(hint.Several(names, mostNamed)))
 	}
@@ -141,7 +157,7 @@ func printDrainPreview(p *terminal.Printer, s *adminrpc.DrainStatusResponse) {
 	for _, host := range slices.Sorted(maps.Keys(s.GetSessions())) {
 		p.Printf("%s has %d open TCP sessions, which stay until they close\n", terminal.Clean(host), s.GetSessions()[host])
 	}
-	if assumed := s.GetAssumed(); len(assumed) > 0 {
+	if assumed := s.GetAssumed(); len(assumed) > 0 && s.GetService() == nil {
 		p.Printf("these clusters did not report their routes, which can pin more traffic: %s\n", hint.Several(assumed, mostNamed))
 	}
 }
@@ -158,6 +174,9 @@ func drainWaitsFor(s *adminrpc.DrainStatusResponse) string {
 	for _, f := range s.GetFlows() {
 		if f.GetStays() == "" && f.GetPerSecond() > 0 {
 			moving = append(moving, fmt.Sprintf("%s from %s (%.1f/s)", f.GetHost(), f.GetFrom(), f.GetPerSecond()))
+		}
+		if report := "a report from " + f.GetFrom(); f.GetStays() == noReport && f.GetRecent() && !slices.Contains(parts, report) {
+			parts = append(parts, report)
 		}
 	}
 	if len(moving) > 0 {

@@ -10,6 +10,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"isthmus.dev/isthmus/api/adminpb"
+	"isthmus.dev/isthmus/cli/cluster"
 	"isthmus.dev/isthmus/cli/command"
 	"isthmus.dev/isthmus/config"
 	"isthmus.dev/isthmus/internal/exit"
@@ -18,8 +19,9 @@ import (
 )
 
 func newService(g *command.Globals) *cobra.Command {
-	c := &cobra.Command{Use: "service", Aliases: []string{"svc"}, Short: "List and export services", Example: "  isthmus --context east service list"}
+	c := &cobra.Command{Use: "service", Aliases: []string{"svc"}, Short: "List, export and drain services", Example: "  isthmus --context east service list"}
 	c.AddCommand(newServiceList(g), newServiceExport(g), newServiceUnexport(g))
+	c.AddCommand(cluster.ServiceDrainCommands(g)...)
 	return c
 }
 

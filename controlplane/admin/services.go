@@ -18,6 +18,7 @@ import (
 	"isthmus.dev/isthmus/api/adminpb"
 	"isthmus.dev/isthmus/api/rpc/adminrpc"
 	"isthmus.dev/isthmus/config"
+	"isthmus.dev/isthmus/controlplane/analyze"
 	"isthmus.dev/isthmus/controlplane/checks/problems"
 	"isthmus.dev/isthmus/controlplane/machines/registration"
 	"isthmus.dev/isthmus/controlplane/world"
@@ -210,6 +211,11 @@ func (s *meshServer) ExportService(ctx context.Context, request *adminpb.ExportS
 	if s.config.Peers != nil {
 		findings = s.config.Peers.Reckon(name)
 	}
+	state := s.config.State.Folded()
+	if presentExport(state.Snapshot(), name) == nil {
+		state = state.Apply(mesh.SetObject{Name: registration.ExportName(name), Value: &mesh.Export{}})
+	}
+	findings = append(findings, analyze.PolicyGaps(state.Snapshot(), name)...)
 	response, err := s.putExport(ctx, name, request.GetTo(), config.AnyVersion)
 	if err != nil {
 		return nil, err

@@ -73,8 +73,10 @@ func statusOf(analyzer *analyze.Analyzer, name mesh.ObjectName, asked *acceptanc
 			valid.Status, valid.Reason, valid.Message = "False", mesh.CodeNotGranted, err.Error()
 		}
 		out.Conditions = append(out.Conditions, valid, conflicting(snapshot, service))
-		if message := analyze.ExportSummary(snapshot, service); message != "" {
-			out.Conditions = append(out.Conditions, condition{analyze.ExportCondition, "True", analyze.ExportReason, message})
+		for _, c := range analyze.ExportConditions(snapshot, service) {
+			if c.Message != "" {
+				out.Conditions = append(out.Conditions, condition{c.Type, "True", c.Reason, c.Message})
+			}
 		}
 		out.VIP = vipOf(snapshot, service.ClusterSetHost())
 	case config.KindService:

@@ -92,6 +92,7 @@ func (z *Analyzer) Object(name mesh.ObjectName) []mesh.Finding {
 			service := mesh.ServiceName{Namespace: name.Namespace, Name: name.Name}
 			a.export(service)
 			a.skippedByImporters(service)
+			a.out = append(a.out, PolicyGaps(z.snapshot, service)...)
 		}
 	}
 	if name.Kind == config.KindWorkloadEntry {

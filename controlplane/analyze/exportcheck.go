@@ -19,11 +19,22 @@ import (
 // This file tells a service's exporters what importing clusters skip in its routes. It compiles and links the routes with
 // the code that importers run, so it needs no response from them.
 
-// The type and the reason of a ServiceExport's condition, which is present only while [ExportSummary] is not empty.
+// The types of an [ExportCondition].
 const (
-	ExportCondition = "RoutesSkipped"
-	ExportReason    = "RestrictedInImporters"
+	RoutesSkipped  = "RoutesSkipped"
+	PoliciesDiffer = "PoliciesDiffer"
 )
+
+// ExportCondition is a condition of a ServiceExport, which is present only while Message is not empty.
+type ExportCondition struct{ Type, Reason, Message string }
+
+// ExportConditions returns all such conditions.
+func ExportConditions(s *world.Snapshot, name mesh.ServiceName) []ExportCondition {
+	return []ExportCondition{
+		{RoutesSkipped, "RestrictedInImporters", summary(SkippedExports(s, name))},
+		{PoliciesDiffer, "UnrestrictedExporter", summary(PolicyGaps(s, name))},
+	}
+}
 
 func isExported(s *world.Snapshot, name mesh.ServiceName) bool {
 	service := s.Services.At(name)
@@ -206,11 +217,11 @@ func PlannedExports(s *world.Snapshot, object mesh.ObjectName, value any) (out [
 	return out
 }
 
-// ExportSummary returns [SkippedExports] as the message of a condition.
-func ExportSummary(s *world.Snapshot, name mesh.ServiceName) string {
+// summary returns findings as the message of a condition.
+func summary(findings []mesh.Finding) string {
 	const most = 8
 	var lines []string
-	for i, f := range SkippedExports(s, name) {
+	for i, f := range findings {
 		if i == most {
 			lines = append(lines, "isthmus analyze lists more")
 			break

@@ -12,8 +12,10 @@ import (
 	routev3 "github.com/envoyproxy/go-control-plane/envoy/config/route/v3"
 	tcpproxyv3 "github.com/envoyproxy/go-control-plane/envoy/extensions/filters/network/tcp_proxy/v3"
 
+	"isthmus.dev/isthmus/config"
 	"isthmus.dev/isthmus/controlplane/translate"
 	"isthmus.dev/isthmus/controlplane/translate/build"
+	"isthmus.dev/isthmus/controlplane/world"
 	"isthmus.dev/isthmus/mesh"
 	"isthmus.dev/isthmus/xds"
 )
@@ -21,17 +23,35 @@ import (
 // maxClientKinds limits the proxies whose configuration [Receivers] reads.
 const maxClientKinds = 256
 
-// drain returns the update that drains a member.
-func drain(s *mesh.Trust, remote *mesh.Catalogue, name mesh.ClusterName) []mesh.Update {
-	if name == s.Self {
-		return []mesh.Update{mesh.SetDrained{Drained: true}}
+// Drain returns the update that drains a member's export of a service or, for the zero name, the whole member.
+func Drain(s *world.Snapshot, member mesh.ClusterName, service mesh.ServiceName) []mesh.Update {
+	whole := service == mesh.ServiceName{}
+	if s.Trust != nil && member == s.Trust.Self {
+		if whole {
+			return []mesh.Update{mesh.SetDrained{Drained: true}}
+		}
+		local := s.Services.At(service)
+		if local == nil || local.Export == nil {
+			return nil
+		}
+		export := *local.Export
+		export.Drained = true
+		name := mesh.ObjectName{Kind: config.KindServiceExport, Namespace: service.Namespace, Name: service.Name}
+		return []mesh.Update{mesh.SetObject{Name: name, Value: &export}}
 	}
+	remote := s.Remote.At(member)
 	if remote == nil {
 		return nil
 	}
 	next := *remote
-	next.Drained = true
-	return []mesh.Update{mesh.SetRemote{Cluster: name, Catalogue: &next}}
+	next.Drained = next.Drained || whole
+	if exported := remote.Services[service]; exported != nil {
+		drained := *exported
+		drained.Drained = true
+		next.Services = maps.Clone(remote.Services)
+		next.Services[service] = &drained
+	}
+	return []mesh.Update{mesh.SetRemote{Cluster: member, Catalogue: &next}}
 }
 
 // Receivers returns, for each host that has endpoints in a cluster, the clusters that get traffic from the routes that can

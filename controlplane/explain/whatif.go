@@ -84,7 +84,7 @@ func (c Change) updates(s *world.Snapshot) ([]mesh.Update, error) {
 	case ClusterGone:
 		return []mesh.Update{mesh.SetRemote{Cluster: name}, mesh.SetTrust{Trust: without(trust, name)}}, nil
 	case ClusterDrained:
-		return drain(trust, s.Remote.At(name), name), nil
+		return Drain(s, name, mesh.ServiceName{}), nil
 	case GatewayGone:
 		return []mesh.Update{mesh.SetTrust{Trust: without(trust, name)}}, nil
 	case Evict:

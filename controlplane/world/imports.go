@@ -67,7 +67,8 @@ func (s *state) exporters(name mesh.ServiceName) []catalog.ImportPart {
 			if service := s.Services.At(name); service != nil && service.Export != nil {
 				placed := s.Placements.At(name)
 				parts = append(parts, catalog.ImportPart{
-					Cluster: m.Name, Region: m.Region, Local: service, Served: placed != nil && placed.Served, Drained: s.Drained,
+					Cluster: m.Name, Region: m.Region, Local: service, Served: placed != nil && placed.Served,
+					Drained: s.Drained || service.Export.Drained,
 				})
 			}
 			continue
@@ -77,7 +78,7 @@ func (s *state) exporters(name mesh.ServiceName) []catalog.ImportPart {
 				demoted, withdrawn := s.Mesh.UnreachablePolicy().Apply(c)
 				parts = append(parts, catalog.ImportPart{
 					Cluster: m.Name, Region: m.Region, Remote: service, Served: service.Served,
-					Lost: demoted, Withdrawn: withdrawn, Drained: c.Drained, LatencyBand: c.LatencyBand,
+					Lost: demoted, Withdrawn: withdrawn, Drained: c.Drained || service.Drained, LatencyBand: c.LatencyBand,
 				})
 			}
 		}

@@ -39,6 +39,7 @@ func offerOf(self *mesh.Member, name mesh.ServiceName, v View) *offer {
 	}
 	e := announced(service, v.Backends.At(name), v.Known.At(name))
 	e.Draining = v.Draining || v.Drained // importers of 0.3.0 know only Draining
+	e.Drained = service.Export.Drained
 	e.Admission = v.Admissions.At(name).Public(string(mesh.TrustDomainOf(self.Name, v.Trust.Federation)))
 	if v.Strict.At(name) != nil {
 		e.Clients = mesh.SidecarClients

@@ -23,6 +23,7 @@ func encode(s *mesh.ExportedService) ([]byte, error) {
 		Namespace: s.Name.Namespace, Name: s.Name.Name, Identities: s.Identities,
 		VirtualServices: s.VirtualServices, DestinationRules: s.DestinationRules, Served: s.Served, Reduced: s.Reduced, Draining: s.Draining,
 		Traits: encodeTraits(s.Traits), Pods: encodePods(s.Pods), Clients: cataloguepb.Service_Clients(s.Clients), Admission: s.Admission,
+		Drained: s.Drained,
 	}
 	for _, p := range s.Ports {
 		m.Ports = append(m.Ports, &cataloguepb.Port{Name: p.Name, Number: p.Number, Protocol: string(p.Protocol), Detect: p.Detect, Tls: p.TLS})
@@ -62,7 +63,7 @@ func decode(b []byte) (*mesh.ExportedService, error) {
 	s := &mesh.ExportedService{
 		Name:       mesh.ServiceName{Namespace: m.Namespace, Name: m.Name},
 		Identities: m.Identities, VirtualServices: m.VirtualServices, DestinationRules: m.DestinationRules,
-		Served: m.Served, Reduced: m.Reduced, Draining: m.Draining, Admission: m.Admission,
+		Served: m.Served, Reduced: m.Reduced, Draining: m.Draining, Admission: m.Admission, Drained: m.Drained,
 		Traits: decodeTraits(m.Traits), Pods: decodePods(m.Pods), Clients: mesh.Clients(min(uint32(m.Clients), uint32(mesh.SidecarClients))),
 	}
 	for _, p := range m.Ports {

@@ -25,6 +25,8 @@ type Check struct {
 	Members []mesh.ClusterName
 	// CausedBy is the ID of the check whose warning fully explains this one.
 	CausedBy string
+	// Namespace is set if the check is about one namespace, whose team may see it.
+	Namespace string
 }
 
 // Unless returns a passing check with the given message if err is nil. Otherwise the check has the given status, and err's message and hint.

@@ -82,3 +82,22 @@ func TestAdmitsSomeClientOfADomain(t *testing.T) {
 		}
 	}
 }
+
+func TestRolloutIsNoPolicyGap(t *testing.T) {
+	open, closed := Guard{}, Guard{Allow: "shop/nobody"}
+	for _, c := range []struct {
+		strict, open []Guard
+		want         string
+	}{
+		{[]Guard{open, closed}, []Guard{closed, open}, ""},
+		{[]Guard{open, closed}, []Guard{open}, ""},
+		{[]Guard{closed}, []Guard{closed, open}, "shop/nobody"},
+		{[]Guard{closed}, unknown().Guards, ""},
+		{unknown().Guards, []Guard{closed}, ""},
+		{unknown().Guards, []Guard{open}, "(too large to compare)"},
+	} {
+		if got := Gap(&Summary{Guards: c.strict}, &Summary{Guards: c.open}); got != c.want {
+			t.Errorf("%v and %v: got %q, want %q", c.strict, c.open, got, c.want)
+		}
+	}
+}

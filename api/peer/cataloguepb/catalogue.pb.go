@@ -162,7 +162,9 @@ type Service struct {
 	EdgeSlots []*Slot         `protobuf:"bytes,14,rep,name=edge_slots,json=edgeSlots,proto3" json:"edge_slots,omitempty"`
 	Clients   Service_Clients `protobuf:"varint,15,opt,name=clients,proto3,enum=isthmus.catalogue.v1.Service_Clients" json:"clients,omitempty"`
 	// Which clients of other clusters the AuthorizationPolicies allow, as JSON; 16 KiB at most. Empty if they allow all.
-	Admission     []byte `protobuf:"bytes,16,opt,name=admission,proto3" json:"admission,omitempty"`
+	Admission []byte `protobuf:"bytes,16,opt,name=admission,proto3" json:"admission,omitempty"`
+	// The ServiceExport is drained. It does not set draining: 0.8.0 would then move clients without comparing policies.
+	Drained       bool `protobuf:"varint,17,opt,name=drained,proto3" json:"drained,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -307,6 +309,13 @@ func (x *Service) GetAdmission() []byte {
 		return x.Admission
 	}
 	return nil
+}
+
+func (x *Service) GetDrained() bool {
+	if x != nil {
+		return x.Drained
+	}
+	return false
 }
 
 // Traits are what a ServiceImport carries (KEP-1645).
@@ -2658,7 +2667,7 @@ const file_api_peer_cataloguepb_catalogue_proto_rawDesc = "" +
 	"\aVersion\x12 \n" +
 	"\vincarnation\x18\x01 \x01(\x04R\vincarnation\x12\x1a\n" +
 	"\brevision\x18\x02 \x01(\x04R\brevision\x12\x1a\n" +
-	"\bsequence\x18\x03 \x01(\x04R\bsequence\"\xaf\x05\n" +
+	"\bsequence\x18\x03 \x01(\x04R\bsequence\"\xc9\x05\n" +
 	"\aService\x12\x1c\n" +
 	"\tnamespace\x18\x01 \x01(\tR\tnamespace\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x120\n" +
@@ -2679,7 +2688,8 @@ const file_api_peer_cataloguepb_catalogue_proto_rawDesc = "" +
 	"\n" +
 	"edge_slots\x18\x0e \x03(\v2\x1a.isthmus.catalogue.v1.SlotR\tedgeSlots\x12?\n" +
 	"\aclients\x18\x0f \x01(\x0e2%.isthmus.catalogue.v1.Service.ClientsR\aclients\x12\x1c\n" +
-	"\tadmission\x18\x10 \x01(\fR\tadmission\"9\n" +
+	"\tadmission\x18\x10 \x01(\fR\tadmission\x12\x18\n" +
+	"\adrained\x18\x11 \x01(\bR\adrained\"9\n" +
 	"\aClients\x12\x17\n" +
 	"\x13CLIENTS_UNSPECIFIED\x10\x00\x12\a\n" +
 	"\x03ALL\x10\x01\x12\f\n" +

@@ -8,7 +8,9 @@ import (
 // Checks converts the results of health checks to API messages.
 func Checks(checks []health.Check) (out []*adminpb.Check) {
 	for _, c := range checks {
-		out = append(out, &adminpb.Check{Id: c.ID, Status: string(c.Status), Message: c.Message, Hint: c.Hint, CausedBy: c.CausedBy})
+		out = append(out, &adminpb.Check{
+			Id: c.ID, Status: string(c.Status), Message: c.Message, Hint: c.Hint, CausedBy: c.CausedBy, Namespace: c.Namespace,
+		})
 	}
 	return out
 }

@@ -9,6 +9,7 @@ package adminrpc
 import (
 	protoreflect "google.golang.org/protobuf/reflect/protoreflect"
 	protoimpl "google.golang.org/protobuf/runtime/protoimpl"
+	adminpb "isthmus.dev/isthmus/api/adminpb"
 	reflect "reflect"
 	sync "sync"
 	unsafe "unsafe"
@@ -21,6 +22,163 @@ const (
 	_ = protoimpl.EnforceVersion(protoimpl.MaxVersion - 20)
 )
 
+type SetServiceDrainedRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Namespace     string                 `protobuf:"bytes,1,opt,name=namespace,proto3" json:"namespace,omitempty"`
+	Name          string                 `protobuf:"bytes,2,opt,name=name,proto3" json:"name,omitempty"`
+	Drained       bool                   `protobuf:"varint,3,opt,name=drained,proto3" json:"drained,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *SetServiceDrainedRequest) Reset() {
+	*x = SetServiceDrainedRequest{}
+	mi := &file_api_rpc_adminrpc_drain_proto_msgTypes[0]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *SetServiceDrainedRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*SetServiceDrainedRequest) ProtoMessage() {}
+
+func (x *SetServiceDrainedRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_api_rpc_adminrpc_drain_proto_msgTypes[0]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use SetServiceDrainedRequest.ProtoReflect.Descriptor instead.
+func (*SetServiceDrainedRequest) Descriptor() ([]byte, []int) {
+	return file_api_rpc_adminrpc_drain_proto_rawDescGZIP(), []int{0}
+}
+
+func (x *SetServiceDrainedRequest) GetNamespace() string {
+	if x != nil {
+		return x.Namespace
+	}
+	return ""
+}
+
+func (x *SetServiceDrainedRequest) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
+func (x *SetServiceDrainedRequest) GetDrained() bool {
+	if x != nil {
+		return x.Drained
+	}
+	return false
+}
+
+type SetServiceDrainedResponse struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Objects that the caller has to write.
+	Writes        []*adminpb.Write `protobuf:"bytes,1,rep,name=writes,proto3" json:"writes,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *SetServiceDrainedResponse) Reset() {
+	*x = SetServiceDrainedResponse{}
+	mi := &file_api_rpc_adminrpc_drain_proto_msgTypes[1]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *SetServiceDrainedResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*SetServiceDrainedResponse) ProtoMessage() {}
+
+func (x *SetServiceDrainedResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_api_rpc_adminrpc_drain_proto_msgTypes[1]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use SetServiceDrainedResponse.ProtoReflect.Descriptor instead.
+func (*SetServiceDrainedResponse) Descriptor() ([]byte, []int) {
+	return file_api_rpc_adminrpc_drain_proto_rawDescGZIP(), []int{1}
+}
+
+func (x *SetServiceDrainedResponse) GetWrites() []*adminpb.Write {
+	if x != nil {
+		return x.Writes
+	}
+	return nil
+}
+
+type ServiceDrainStatusRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Namespace     string                 `protobuf:"bytes,1,opt,name=namespace,proto3" json:"namespace,omitempty"`
+	Name          string                 `protobuf:"bytes,2,opt,name=name,proto3" json:"name,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ServiceDrainStatusRequest) Reset() {
+	*x = ServiceDrainStatusRequest{}
+	mi := &file_api_rpc_adminrpc_drain_proto_msgTypes[2]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ServiceDrainStatusRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ServiceDrainStatusRequest) ProtoMessage() {}
+
+func (x *ServiceDrainStatusRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_api_rpc_adminrpc_drain_proto_msgTypes[2]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ServiceDrainStatusRequest.ProtoReflect.Descriptor instead.
+func (*ServiceDrainStatusRequest) Descriptor() ([]byte, []int) {
+	return file_api_rpc_adminrpc_drain_proto_rawDescGZIP(), []int{2}
+}
+
+func (x *ServiceDrainStatusRequest) GetNamespace() string {
+	if x != nil {
+		return x.Namespace
+	}
+	return ""
+}
+
+func (x *ServiceDrainStatusRequest) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
 type SetDrainedRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Drained       bool                   `protobuf:"varint,1,opt,name=drained,proto3" json:"drained,omitempty"`
@@ -30,7 +188,7 @@ type SetDrainedRequest struct {
 
 func (x *SetDrainedRequest) Reset() {
 	*x = SetDrainedRequest{}
-	mi := &file_api_rpc_adminrpc_drain_proto_msgTypes[0]
+	mi := &file_api_rpc_adminrpc_drain_proto_msgTypes[3]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -42,7 +200,7 @@ func (x *SetDrainedRequest) String() string {
 func (*SetDrainedRequest) ProtoMessage() {}
 
 func (x *SetDrainedRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_rpc_adminrpc_drain_proto_msgTypes[0]
+	mi := &file_api_rpc_adminrpc_drain_proto_msgTypes[3]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -55,7 +213,7 @@ func (x *SetDrainedRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetDrainedRequest.ProtoReflect.Descriptor instead.
 func (*SetDrainedRequest) Descriptor() ([]byte, []int) {
-	return file_api_rpc_adminrpc_drain_proto_rawDescGZIP(), []int{0}
+	return file_api_rpc_adminrpc_drain_proto_rawDescGZIP(), []int{3}
 }
 
 func (x *SetDrainedRequest) GetDrained() bool {
@@ -73,7 +231,7 @@ type SetDrainedResponse struct {
 
 func (x *SetDrainedResponse) Reset() {
 	*x = SetDrainedResponse{}
-	mi := &file_api_rpc_adminrpc_drain_proto_msgTypes[1]
+	mi := &file_api_rpc_adminrpc_drain_proto_msgTypes[4]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -85,7 +243,7 @@ func (x *SetDrainedResponse) String() string {
 func (*SetDrainedResponse) ProtoMessage() {}
 
 func (x *SetDrainedResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_rpc_adminrpc_drain_proto_msgTypes[1]
+	mi := &file_api_rpc_adminrpc_drain_proto_msgTypes[4]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -98,7 +256,7 @@ func (x *SetDrainedResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetDrainedResponse.ProtoReflect.Descriptor instead.
 func (*SetDrainedResponse) Descriptor() ([]byte, []int) {
-	return file_api_rpc_adminrpc_drain_proto_rawDescGZIP(), []int{1}
+	return file_api_rpc_adminrpc_drain_proto_rawDescGZIP(), []int{4}
 }
 
 type DrainStatusRequest struct {
@@ -109,7 +267,7 @@ type DrainStatusRequest struct {
 
 func (x *DrainStatusRequest) Reset() {
 	*x = DrainStatusRequest{}
-	mi := &file_api_rpc_adminrpc_drain_proto_msgTypes[2]
+	mi := &file_api_rpc_adminrpc_drain_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -121,7 +279,7 @@ func (x *DrainStatusRequest) String() string {
 func (*DrainStatusRequest) ProtoMessage() {}
 
 func (x *DrainStatusRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_rpc_adminrpc_drain_proto_msgTypes[2]
+	mi := &file_api_rpc_adminrpc_drain_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -134,7 +292,7 @@ func (x *DrainStatusRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DrainStatusRequest.ProtoReflect.Descriptor instead.
 func (*DrainStatusRequest) Descriptor() ([]byte, []int) {
-	return file_api_rpc_adminrpc_drain_proto_rawDescGZIP(), []int{2}
+	return file_api_rpc_adminrpc_drain_proto_rawDescGZIP(), []int{5}
 }
 
 type DrainStatusResponse struct {
@@ -151,14 +309,16 @@ type DrainStatusResponse struct {
 	// Members that did not report their routes. Their flows assume that no route pins them.
 	Assumed []string `protobuf:"bytes,7,rep,name=assumed,proto3" json:"assumed,omitempty"`
 	// Open TCP sessions by host. They never move.
-	Sessions      map[string]uint64 `protobuf:"bytes,8,rep,name=sessions,proto3" json:"sessions,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"varint,2,opt,name=value"`
+	Sessions map[string]uint64 `protobuf:"bytes,8,rep,name=sessions,proto3" json:"sessions,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"varint,2,opt,name=value"`
+	// Set only by ServiceDrainStatus.
+	Service       *DrainedExport `protobuf:"bytes,9,opt,name=service,proto3" json:"service,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *DrainStatusResponse) Reset() {
 	*x = DrainStatusResponse{}
-	mi := &file_api_rpc_adminrpc_drain_proto_msgTypes[3]
+	mi := &file_api_rpc_adminrpc_drain_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -170,7 +330,7 @@ func (x *DrainStatusResponse) String() string {
 func (*DrainStatusResponse) ProtoMessage() {}
 
 func (x *DrainStatusResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_rpc_adminrpc_drain_proto_msgTypes[3]
+	mi := &file_api_rpc_adminrpc_drain_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -183,7 +343,7 @@ func (x *DrainStatusResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DrainStatusResponse.ProtoReflect.Descriptor instead.
 func (*DrainStatusResponse) Descriptor() ([]byte, []int) {
-	return file_api_rpc_adminrpc_drain_proto_rawDescGZIP(), []int{3}
+	return file_api_rpc_adminrpc_drain_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *DrainStatusResponse) GetCluster() string {
@@ -242,6 +402,95 @@ func (x *DrainStatusResponse) GetSessions() map[string]uint64 {
 	return nil
 }
 
+func (x *DrainStatusResponse) GetService() *DrainedExport {
+	if x != nil {
+		return x.Service
+	}
+	return nil
+}
+
+// DrainedExport has what decides whether the objects of a drained service can be deleted.
+type DrainedExport struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// No other cluster is known to serve it.
+	LastExporter bool `protobuf:"varint,1,opt,name=last_exporter,json=lastExporter,proto3" json:"last_exporter,omitempty"`
+	// Its cluster.local name reaches other clusters.
+	Global bool `protobuf:"varint,2,opt,name=global,proto3" json:"global,omitempty"`
+	// The other Services of its namespace that select its pods and are not drained.
+	SharesPodsWith []string `protobuf:"bytes,3,rep,name=shares_pods_with,json=sharesPodsWith,proto3" json:"shares_pods_with,omitempty"`
+	// How far back DrainFlow.recent looks.
+	HistorySeconds float64 `protobuf:"fixed64,4,opt,name=history_seconds,json=historySeconds,proto3" json:"history_seconds,omitempty"`
+	// Describes the policies of this cluster that another exporter lacks, unless the ServiceExport waives that.
+	LostPolicies  []string `protobuf:"bytes,5,rep,name=lost_policies,json=lostPolicies,proto3" json:"lost_policies,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *DrainedExport) Reset() {
+	*x = DrainedExport{}
+	mi := &file_api_rpc_adminrpc_drain_proto_msgTypes[7]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *DrainedExport) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*DrainedExport) ProtoMessage() {}
+
+func (x *DrainedExport) ProtoReflect() protoreflect.Message {
+	mi := &file_api_rpc_adminrpc_drain_proto_msgTypes[7]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use DrainedExport.ProtoReflect.Descriptor instead.
+func (*DrainedExport) Descriptor() ([]byte, []int) {
+	return file_api_rpc_adminrpc_drain_proto_rawDescGZIP(), []int{7}
+}
+
+func (x *DrainedExport) GetLastExporter() bool {
+	if x != nil {
+		return x.LastExporter
+	}
+	return false
+}
+
+func (x *DrainedExport) GetGlobal() bool {
+	if x != nil {
+		return x.Global
+	}
+	return false
+}
+
+func (x *DrainedExport) GetSharesPodsWith() []string {
+	if x != nil {
+		return x.SharesPodsWith
+	}
+	return nil
+}
+
+func (x *DrainedExport) GetHistorySeconds() float64 {
+	if x != nil {
+		return x.HistorySeconds
+	}
+	return 0
+}
+
+func (x *DrainedExport) GetLostPolicies() []string {
+	if x != nil {
+		return x.LostPolicies
+	}
+	return nil
+}
+
 // DrainFlow is the traffic from the clients of one cluster to one host in this cluster.
 type DrainFlow struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -252,19 +501,21 @@ type DrainFlow struct {
 	// The clusters that get the traffic instead.
 	To []string `protobuf:"bytes,4,rep,name=to,proto3" json:"to,omitempty"`
 	// Why some or all of it stays: no-other-exporter, pinned, boundary, denied, not-global, headless or no-sidecar.
-	// Empty if all of it moves.
+	// For one service also old-release or no-report. Empty if all of it moves.
 	Stays string `protobuf:"bytes,5,opt,name=stays,proto3" json:"stays,omitempty"`
 	// Names the boundary, or the policy and the fix.
 	Detail string `protobuf:"bytes,6,opt,name=detail,proto3" json:"detail,omitempty"`
 	// Clusters that now deny clients which this cluster has served.
-	DeniedBy      []string `protobuf:"bytes,7,rep,name=denied_by,json=deniedBy,proto3" json:"denied_by,omitempty"`
+	DeniedBy []string `protobuf:"bytes,7,rep,name=denied_by,json=deniedBy,proto3" json:"denied_by,omitempty"`
+	// Some of it has arrived lately. Set only by ServiceDrainStatus.
+	Recent        bool `protobuf:"varint,8,opt,name=recent,proto3" json:"recent,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *DrainFlow) Reset() {
 	*x = DrainFlow{}
-	mi := &file_api_rpc_adminrpc_drain_proto_msgTypes[4]
+	mi := &file_api_rpc_adminrpc_drain_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -276,7 +527,7 @@ func (x *DrainFlow) String() string {
 func (*DrainFlow) ProtoMessage() {}
 
 func (x *DrainFlow) ProtoReflect() protoreflect.Message {
-	mi := &file_api_rpc_adminrpc_drain_proto_msgTypes[4]
+	mi := &file_api_rpc_adminrpc_drain_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -289,7 +540,7 @@ func (x *DrainFlow) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DrainFlow.ProtoReflect.Descriptor instead.
 func (*DrainFlow) Descriptor() ([]byte, []int) {
-	return file_api_rpc_adminrpc_drain_proto_rawDescGZIP(), []int{4}
+	return file_api_rpc_adminrpc_drain_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *DrainFlow) GetHost() string {
@@ -341,15 +592,31 @@ func (x *DrainFlow) GetDeniedBy() []string {
 	return nil
 }
 
+func (x *DrainFlow) GetRecent() bool {
+	if x != nil {
+		return x.Recent
+	}
+	return false
+}
+
 var File_api_rpc_adminrpc_drain_proto protoreflect.FileDescriptor
 
 const file_api_rpc_adminrpc_drain_proto_rawDesc = "" +
 	"\n" +
-	"\x1capi/rpc/adminrpc/drain.proto\x12\x10isthmus.admin.v1\"-\n" +
+	"\x1capi/rpc/adminrpc/drain.proto\x12\x10isthmus.admin.v1\x1a\x17api/adminpb/admin.proto\"f\n" +
+	"\x18SetServiceDrainedRequest\x12\x1c\n" +
+	"\tnamespace\x18\x01 \x01(\tR\tnamespace\x12\x12\n" +
+	"\x04name\x18\x02 \x01(\tR\x04name\x12\x18\n" +
+	"\adrained\x18\x03 \x01(\bR\adrained\"L\n" +
+	"\x19SetServiceDrainedResponse\x12/\n" +
+	"\x06writes\x18\x01 \x03(\v2\x17.isthmus.admin.v1.WriteR\x06writes\"M\n" +
+	"\x19ServiceDrainStatusRequest\x12\x1c\n" +
+	"\tnamespace\x18\x01 \x01(\tR\tnamespace\x12\x12\n" +
+	"\x04name\x18\x02 \x01(\tR\x04name\"-\n" +
 	"\x11SetDrainedRequest\x12\x18\n" +
 	"\adrained\x18\x01 \x01(\bR\adrained\"\x14\n" +
 	"\x12SetDrainedResponse\"\x14\n" +
-	"\x12DrainStatusRequest\"\xfc\x02\n" +
+	"\x12DrainStatusRequest\"\xb7\x03\n" +
 	"\x13DrainStatusResponse\x12\x18\n" +
 	"\acluster\x18\x01 \x01(\tR\acluster\x12\x18\n" +
 	"\adrained\x18\x02 \x01(\bR\adrained\x121\n" +
@@ -358,10 +625,17 @@ const file_api_rpc_adminrpc_drain_proto_rawDesc = "" +
 	"\vunreachable\x18\x05 \x03(\tR\vunreachable\x12\x1a\n" +
 	"\bmeasured\x18\x06 \x01(\bR\bmeasured\x12\x18\n" +
 	"\aassumed\x18\a \x03(\tR\aassumed\x12O\n" +
-	"\bsessions\x18\b \x03(\v23.isthmus.admin.v1.DrainStatusResponse.SessionsEntryR\bsessions\x1a;\n" +
+	"\bsessions\x18\b \x03(\v23.isthmus.admin.v1.DrainStatusResponse.SessionsEntryR\bsessions\x129\n" +
+	"\aservice\x18\t \x01(\v2\x1f.isthmus.admin.v1.DrainedExportR\aservice\x1a;\n" +
 	"\rSessionsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\x04R\x05value:\x028\x01\"\xad\x01\n" +
+	"\x05value\x18\x02 \x01(\x04R\x05value:\x028\x01\"\xc4\x01\n" +
+	"\rDrainedExport\x12#\n" +
+	"\rlast_exporter\x18\x01 \x01(\bR\flastExporter\x12\x16\n" +
+	"\x06global\x18\x02 \x01(\bR\x06global\x12(\n" +
+	"\x10shares_pods_with\x18\x03 \x03(\tR\x0esharesPodsWith\x12'\n" +
+	"\x0fhistory_seconds\x18\x04 \x01(\x01R\x0ehistorySeconds\x12#\n" +
+	"\rlost_policies\x18\x05 \x03(\tR\flostPolicies\"\xc5\x01\n" +
 	"\tDrainFlow\x12\x12\n" +
 	"\x04host\x18\x01 \x01(\tR\x04host\x12\x12\n" +
 	"\x04from\x18\x02 \x01(\tR\x04from\x12\x1d\n" +
@@ -370,11 +644,14 @@ const file_api_rpc_adminrpc_drain_proto_rawDesc = "" +
 	"\x02to\x18\x04 \x03(\tR\x02to\x12\x14\n" +
 	"\x05stays\x18\x05 \x01(\tR\x05stays\x12\x16\n" +
 	"\x06detail\x18\x06 \x01(\tR\x06detail\x12\x1b\n" +
-	"\tdenied_by\x18\a \x03(\tR\bdeniedBy2\xbc\x01\n" +
+	"\tdenied_by\x18\a \x03(\tR\bdeniedBy\x12\x16\n" +
+	"\x06recent\x18\b \x01(\bR\x06recent2\x94\x03\n" +
 	"\x05Drain\x12W\n" +
 	"\n" +
 	"SetDrained\x12#.isthmus.admin.v1.SetDrainedRequest\x1a$.isthmus.admin.v1.SetDrainedResponse\x12Z\n" +
-	"\vDrainStatus\x12$.isthmus.admin.v1.DrainStatusRequest\x1a%.isthmus.admin.v1.DrainStatusResponseB&Z$isthmus.dev/isthmus/api/rpc/adminrpcb\x06proto3"
+	"\vDrainStatus\x12$.isthmus.admin.v1.DrainStatusRequest\x1a%.isthmus.admin.v1.DrainStatusResponse\x12l\n" +
+	"\x11SetServiceDrained\x12*.isthmus.admin.v1.SetServiceDrainedRequest\x1a+.isthmus.admin.v1.SetServiceDrainedResponse\x12h\n" +
+	"\x12ServiceDrainStatus\x12+.isthmus.admin.v1.ServiceDrainStatusRequest\x1a%.isthmus.admin.v1.DrainStatusResponseB&Z$isthmus.dev/isthmus/api/rpc/adminrpcb\x06proto3"
 
 var (
 	file_api_rpc_adminrpc_drain_proto_rawDescOnce sync.Once
@@ -388,27 +665,38 @@ func file_api_rpc_adminrpc_drain_proto_rawDescGZIP() []byte {
 	return file_api_rpc_adminrpc_drain_proto_rawDescData
 }
 
-var file_api_rpc_adminrpc_drain_proto_msgTypes = make([]protoimpl.MessageInfo, 6)
+var file_api_rpc_adminrpc_drain_proto_msgTypes = make([]protoimpl.MessageInfo, 10)
 var file_api_rpc_adminrpc_drain_proto_goTypes = []any{
-	(*SetDrainedRequest)(nil),   // 0: isthmus.admin.v1.SetDrainedRequest
-	(*SetDrainedResponse)(nil),  // 1: isthmus.admin.v1.SetDrainedResponse
-	(*DrainStatusRequest)(nil),  // 2: isthmus.admin.v1.DrainStatusRequest
-	(*DrainStatusResponse)(nil), // 3: isthmus.admin.v1.DrainStatusResponse
-	(*DrainFlow)(nil),           // 4: isthmus.admin.v1.DrainFlow
-	nil,                         // 5: isthmus.admin.v1.DrainStatusResponse.SessionsEntry
+	(*SetServiceDrainedRequest)(nil),  // 0: isthmus.admin.v1.SetServiceDrainedRequest
+	(*SetServiceDrainedResponse)(nil), // 1: isthmus.admin.v1.SetServiceDrainedResponse
+	(*ServiceDrainStatusRequest)(nil), // 2: isthmus.admin.v1.ServiceDrainStatusRequest
+	(*SetDrainedRequest)(nil),         // 3: isthmus.admin.v1.SetDrainedRequest
+	(*SetDrainedResponse)(nil),        // 4: isthmus.admin.v1.SetDrainedResponse
+	(*DrainStatusRequest)(nil),        // 5: isthmus.admin.v1.DrainStatusRequest
+	(*DrainStatusResponse)(nil),       // 6: isthmus.admin.v1.DrainStatusResponse
+	(*DrainedExport)(nil),             // 7: isthmus.admin.v1.DrainedExport
+	(*DrainFlow)(nil),                 // 8: isthmus.admin.v1.DrainFlow
+	nil,                               // 9: isthmus.admin.v1.DrainStatusResponse.SessionsEntry
+	(*adminpb.Write)(nil),             // 10: isthmus.admin.v1.Write
 }
 var file_api_rpc_adminrpc_drain_proto_depIdxs = []int32{
-	4, // 0: isthmus.admin.v1.DrainStatusResponse.flows:type_name -> isthmus.admin.v1.DrainFlow
-	5, // 1: isthmus.admin.v1.DrainStatusResponse.sessions:type_name -> isthmus.admin.v1.DrainStatusResponse.SessionsEntry
-	0, // 2: isthmus.admin.v1.Drain.SetDrained:input_type -> isthmus.admin.v1.SetDrainedRequest
-	2, // 3: isthmus.admin.v1.Drain.DrainStatus:input_type -> isthmus.admin.v1.DrainStatusRequest
-	1, // 4: isthmus.admin.v1.Drain.SetDrained:output_type -> isthmus.admin.v1.SetDrainedResponse
-	3, // 5: isthmus.admin.v1.Drain.DrainStatus:output_type -> isthmus.admin.v1.DrainStatusResponse
-	4, // [4:6] is the sub-list for method output_type
-	2, // [2:4] is the sub-list for method input_type
-	2, // [2:2] is the sub-list for extension type_name
-	2, // [2:2] is the sub-list for extension extendee
-	0, // [0:2] is the sub-list for field type_name
+	10, // 0: isthmus.admin.v1.SetServiceDrainedResponse.writes:type_name -> isthmus.admin.v1.Write
+	8,  // 1: isthmus.admin.v1.DrainStatusResponse.flows:type_name -> isthmus.admin.v1.DrainFlow
+	9,  // 2: isthmus.admin.v1.DrainStatusResponse.sessions:type_name -> isthmus.admin.v1.DrainStatusResponse.SessionsEntry
+	7,  // 3: isthmus.admin.v1.DrainStatusResponse.service:type_name -> isthmus.admin.v1.DrainedExport
+	3,  // 4: isthmus.admin.v1.Drain.SetDrained:input_type -> isthmus.admin.v1.SetDrainedRequest
+	5,  // 5: isthmus.admin.v1.Drain.DrainStatus:input_type -> isthmus.admin.v1.DrainStatusRequest
+	0,  // 6: isthmus.admin.v1.Drain.SetServiceDrained:input_type -> isthmus.admin.v1.SetServiceDrainedRequest
+	2,  // 7: isthmus.admin.v1.Drain.ServiceDrainStatus:input_type -> isthmus.admin.v1.ServiceDrainStatusRequest
+	4,  // 8: isthmus.admin.v1.Drain.SetDrained:output_type -> isthmus.admin.v1.SetDrainedResponse
+	6,  // 9: isthmus.admin.v1.Drain.DrainStatus:output_type -> isthmus.admin.v1.DrainStatusResponse
+	1,  // 10: isthmus.admin.v1.Drain.SetServiceDrained:output_type -> isthmus.admin.v1.SetServiceDrainedResponse
+	6,  // 11: isthmus.admin.v1.Drain.ServiceDrainStatus:output_type -> isthmus.admin.v1.DrainStatusResponse
+	8,  // [8:12] is the sub-list for method output_type
+	4,  // [4:8] is the sub-list for method input_type
+	4,  // [4:4] is the sub-list for extension type_name
+	4,  // [4:4] is the sub-list for extension extendee
+	0,  // [0:4] is the sub-list for field type_name
 }
 
 func init() { file_api_rpc_adminrpc_drain_proto_init() }
@@ -422,7 +710,7 @@ func file_api_rpc_adminrpc_drain_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_api_rpc_adminrpc_drain_proto_rawDesc), len(file_api_rpc_adminrpc_drain_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   6,
+			NumMessages:   10,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -19,8 +19,10 @@ import (
 const _ = grpc.SupportPackageIsVersion9
 
 const (
-	Drain_SetDrained_FullMethodName  = "/isthmus.admin.v1.Drain/SetDrained"
-	Drain_DrainStatus_FullMethodName = "/isthmus.admin.v1.Drain/DrainStatus"
+	Drain_SetDrained_FullMethodName         = "/isthmus.admin.v1.Drain/SetDrained"
+	Drain_DrainStatus_FullMethodName        = "/isthmus.admin.v1.Drain/DrainStatus"
+	Drain_SetServiceDrained_FullMethodName  = "/isthmus.admin.v1.Drain/SetServiceDrained"
+	Drain_ServiceDrainStatus_FullMethodName = "/isthmus.admin.v1.Drain/ServiceDrainStatus"
 )
 
 // DrainClient is the client API for Drain service.
@@ -32,6 +34,10 @@ type DrainClient interface {
 	SetDrained(ctx context.Context, in *SetDrainedRequest, opts ...grpc.CallOption) (*SetDrainedResponse, error)
 	// DrainStatus reports what a drain does, or would do, to the traffic of this cluster's services.
 	DrainStatus(ctx context.Context, in *DrainStatusRequest, opts ...grpc.CallOption) (*DrainStatusResponse, error)
+	// SetServiceDrained annotates a ServiceExport.
+	SetServiceDrained(ctx context.Context, in *SetServiceDrainedRequest, opts ...grpc.CallOption) (*SetServiceDrainedResponse, error)
+	// ServiceDrainStatus is DrainStatus for one exported service.
+	ServiceDrainStatus(ctx context.Context, in *ServiceDrainStatusRequest, opts ...grpc.CallOption) (*DrainStatusResponse, error)
 }
 
 type drainClient struct {
@@ -62,6 +68,26 @@ func (c *drainClient) DrainStatus(ctx context.Context, in *DrainStatusRequest, o
 	return out, nil
 }
 
+func (c *drainClient) SetServiceDrained(ctx context.Context, in *SetServiceDrainedRequest, opts ...grpc.CallOption) (*SetServiceDrainedResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(SetServiceDrainedResponse)
+	err := c.cc.Invoke(ctx, Drain_SetServiceDrained_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *drainClient) ServiceDrainStatus(ctx context.Context, in *ServiceDrainStatusRequest, opts ...grpc.CallOption) (*DrainStatusResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(DrainStatusResponse)
+	err := c.cc.Invoke(ctx, Drain_ServiceDrainStatus_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
 // DrainServer is the server API for Drain service.
 // All implementations must embed UnimplementedDrainServer
 // for forward compatibility.
@@ -71,6 +97,10 @@ type DrainServer interface {
 	SetDrained(context.Context, *SetDrainedRequest) (*SetDrainedResponse, error)
 	// DrainStatus reports what a drain does, or would do, to the traffic of this cluster's services.
 	DrainStatus(context.Context, *DrainStatusRequest) (*DrainStatusResponse, error)
+	// SetServiceDrained annotates a ServiceExport.
+	SetServiceDrained(context.Context, *SetServiceDrainedRequest) (*SetServiceDrainedResponse, error)
+	// ServiceDrainStatus is DrainStatus for one exported service.
+	ServiceDrainStatus(context.Context, *ServiceDrainStatusRequest) (*DrainStatusResponse, error)
 	mustEmbedUnimplementedDrainServer()
 }
 
@@ -86,6 +116,12 @@ func (UnimplementedDrainServer) SetDrained(context.Context, *SetDrainedRequest) 
 }
 func (UnimplementedDrainServer) DrainStatus(context.Context, *DrainStatusRequest) (*DrainStatusResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method DrainStatus not implemented")
+}
+func (UnimplementedDrainServer) SetServiceDrained(context.Context, *SetServiceDrainedRequest) (*SetServiceDrainedResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method SetServiceDrained not implemented")
+}
+func (UnimplementedDrainServer) ServiceDrainStatus(context.Context, *ServiceDrainStatusRequest) (*DrainStatusResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method ServiceDrainStatus not implemented")
 }
 func (UnimplementedDrainServer) mustEmbedUnimplementedDrainServer() {}
 func (UnimplementedDrainServer) testEmbeddedByValue()               {}
@@ -144,6 +180,42 @@ func _Drain_DrainStatus_Handler(srv interface{}, ctx context.Context, dec func(i
 	return interceptor(ctx, in, info, handler)
 }
 
+func _Drain_SetServiceDrained_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(SetServiceDrainedRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(DrainServer).SetServiceDrained(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: Drain_SetServiceDrained_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(DrainServer).SetServiceDrained(ctx, req.(*SetServiceDrainedRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _Drain_ServiceDrainStatus_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(ServiceDrainStatusRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(DrainServer).ServiceDrainStatus(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: Drain_ServiceDrainStatus_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(DrainServer).ServiceDrainStatus(ctx, req.(*ServiceDrainStatusRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
 // Drain_ServiceDesc is the grpc.ServiceDesc for Drain service.
 // It's only intended for direct use with grpc.RegisterService,
 // and not to be introspected or modified (even as a copy)
@@ -158,6 +230,14 @@ var Drain_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "DrainStatus",
 			Handler:    _Drain_DrainStatus_Handler,
+		},
+		{
+			MethodName: "SetServiceDrained",
+			Handler:    _Drain_SetServiceDrained_Handler,
+		},
+		{
+			MethodName: "ServiceDrainStatus",
+			Handler:    _Drain_ServiceDrainStatus_Handler,
 		},
 	},
 	Streams:  []grpc.StreamDesc{},

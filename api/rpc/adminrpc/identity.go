@@ -22,7 +22,7 @@ type Identity struct {
 }
 
 // unprivileged are the RPCs that leave membership, trust and credentials unchanged. On Kubernetes, the client itself
-// writes the objects of Apply, Delete and ExportService, so the API server authorizes those.
+// writes the objects of Apply, Delete, ExportService and SetServiceDrained, so the API server authorizes those.
 var unprivileged = map[string]bool{
 	Config_Apply_FullMethodName: true, Config_Delete_FullMethodName: true, Config_Get_FullMethodName: true,
 	Config_Watch_FullMethodName: true, Config_History_FullMethodName: true, Config_Analyze_FullMethodName: true,
@@ -42,7 +42,7 @@ var unprivileged = map[string]bool{
 
 	Secrets_ListSecrets_FullMethodName: true, Observers_ListCredentials_FullMethodName: true, Program_LogLevels_FullMethodName: true,
 
-	Drain_DrainStatus_FullMethodName: true,
+	Drain_DrainStatus_FullMethodName: true, Drain_ServiceDrainStatus_FullMethodName: true, Drain_SetServiceDrained_FullMethodName: true,
 
 	Inspection_ServiceAccess_FullMethodName: true, Inspection_ListWorkloads_FullMethodName: true,
 	Inspection_ListGatewayObjects_FullMethodName: true, Inspection_Describe_FullMethodName: true,

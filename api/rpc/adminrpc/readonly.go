@@ -12,7 +12,7 @@ func ReadOnly(fullMethod string, request any) bool {
 		return len(r.GetLevels()) == 0
 	case *adminpb.InspectProxyRequest:
 		return len(r.GetLevels()) == 0
-	case *adminpb.DeleteRequest, *adminpb.ExportServiceRequest:
+	case *adminpb.DeleteRequest, *adminpb.ExportServiceRequest, *SetServiceDrainedRequest:
 		return false
 	case *adminpb.ListAdminCredentialsRequest:
 		return true

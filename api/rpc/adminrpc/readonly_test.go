@@ -18,6 +18,7 @@ func TestReadOnlyRequests(t *testing.T) {
 		{Config_Apply_FullMethodName, &adminpb.ApplyRequest{}, false},
 		{Config_Delete_FullMethodName, &adminpb.DeleteRequest{}, false},
 		{Mesh_ExportService_FullMethodName, &adminpb.ExportServiceRequest{}, false},
+		{Drain_SetServiceDrained_FullMethodName, &SetServiceDrainedRequest{}, false},
 		{Mesh_InspectProxy_FullMethodName, &adminpb.InspectProxyRequest{}, true},
 		{Mesh_InspectProxy_FullMethodName, &adminpb.InspectProxyRequest{Levels: levels}, false},
 		{Program_LogLevels_FullMethodName, &adminpb.LogLevelsRequest{}, true},

@@ -22,7 +22,10 @@ const (
 )
 
 type PreviewDrainRequest struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// If set, only this service is drained.
+	Namespace     string `protobuf:"bytes,1,opt,name=namespace,proto3" json:"namespace,omitempty"`
+	Name          string `protobuf:"bytes,2,opt,name=name,proto3" json:"name,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -57,9 +60,25 @@ func (*PreviewDrainRequest) Descriptor() ([]byte, []int) {
 	return file_api_rpc_peerrpc_drain_proto_rawDescGZIP(), []int{0}
 }
 
+func (x *PreviewDrainRequest) GetNamespace() string {
+	if x != nil {
+		return x.Namespace
+	}
+	return ""
+}
+
+func (x *PreviewDrainRequest) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
 type PreviewDrainResponse struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Services      []*DrainedService      `protobuf:"bytes,1,rep,name=services,proto3" json:"services,omitempty"`
+	state    protoimpl.MessageState `protogen:"open.v1"`
+	Services []*DrainedService      `protobuf:"bytes,1,rep,name=services,proto3" json:"services,omitempty"`
+	// The response is about the requested service. 0.8.0 previews the whole cluster instead, and ignores the drain of a service.
+	ForService    bool `protobuf:"varint,2,opt,name=for_service,json=forService,proto3" json:"for_service,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -99,6 +118,13 @@ func (x *PreviewDrainResponse) GetServices() []*DrainedService {
 		return x.Services
 	}
 	return nil
+}
+
+func (x *PreviewDrainResponse) GetForService() bool {
+	if x != nil {
+		return x.ForService
+	}
+	return false
 }
 
 type DrainedService struct {
@@ -193,10 +219,14 @@ var File_api_rpc_peerrpc_drain_proto protoreflect.FileDescriptor
 
 const file_api_rpc_peerrpc_drain_proto_rawDesc = "" +
 	"\n" +
-	"\x1bapi/rpc/peerrpc/drain.proto\x12\x14isthmus.catalogue.v1\"\x15\n" +
-	"\x13PreviewDrainRequest\"X\n" +
+	"\x1bapi/rpc/peerrpc/drain.proto\x12\x14isthmus.catalogue.v1\"G\n" +
+	"\x13PreviewDrainRequest\x12\x1c\n" +
+	"\tnamespace\x18\x01 \x01(\tR\tnamespace\x12\x12\n" +
+	"\x04name\x18\x02 \x01(\tR\x04name\"y\n" +
 	"\x14PreviewDrainResponse\x12@\n" +
-	"\bservices\x18\x01 \x03(\v2$.isthmus.catalogue.v1.DrainedServiceR\bservices\"\x9d\x01\n" +
+	"\bservices\x18\x01 \x03(\v2$.isthmus.catalogue.v1.DrainedServiceR\bservices\x12\x1f\n" +
+	"\vfor_service\x18\x02 \x01(\bR\n" +
+	"forService\"\x9d\x01\n" +
 	"\x0eDrainedService\x12\x1c\n" +
 	"\tnamespace\x18\x01 \x01(\tR\tnamespace\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x0e\n" +

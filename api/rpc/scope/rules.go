@@ -35,9 +35,12 @@ var methods = map[string]bool{
 	adminrpc.Mesh_Query_FullMethodName:              true,
 	adminrpc.Mesh_ListMetrics_FullMethodName:        true,
 	adminrpc.Mesh_Events_FullMethodName:             true,
-	adminrpc.Mesh_Check_FullMethodName:              true, // Check has no rule, so the list is empty
+	adminrpc.Mesh_Check_FullMethodName:              true,
 	adminrpc.Mesh_Past_FullMethodName:               true,
 	adminrpc.Mesh_Compare_FullMethodName:            true,
+
+	adminrpc.Drain_ServiceDrainStatus_FullMethodName: true,
+	adminrpc.Drain_SetServiceDrained_FullMethodName:  true, // the caller writes the object
 
 	adminrpc.Inspection_ServiceAccess_FullMethodName:      true,
 	adminrpc.Inspection_ListWorkloads_FullMethodName:      true,
@@ -104,6 +107,12 @@ var rules = map[protoreflect.FullName]rule{
 	v1 + "ForecastCluster":  {plain: "name"},
 	v1 + "ForecastRefused":  {plain: "namespace workload host", prose: "reason", keep: when(keepCaller[*adminpb.ForecastRefused])},
 
+	v1 + "Check": {plain: "id status namespace", prose: "message hint", keep: when(inNamespace[*adminpb.Check])},
+
+	v1 + "DrainStatusResponse": {plain: "cluster pending unreachable assumed sessions", keep: when(keepDrainStatus)},
+	v1 + "DrainFlow":           {plain: "host from to stays denied_by", prose: "detail", keep: when(keepDrainFlow)},
+	v1 + "DrainedExport":       {plain: "shares_pods_with", prose: "lost_policies"},
+
 	v1 + "ClusterChanges":                {plain: "cluster"},
 	"isthmus.catalogue.v1.ChangeReport":  {plain: "dashboard_url"},
 	"isthmus.catalogue.v1.ServiceChange": {plain: "kind namespace name version revision", keep: when(keepChange)},
@@ -148,6 +157,14 @@ func keepEvent(v view, e *adminpb.Event) bool { return v.AllowsObject(e.GetObjec
 func keepDifference(v view, d *adminpb.Difference) bool {
 	return d.GetKind() == "Cluster" || v.AllowsObject(d.GetName())
 }
+
+func keepDrainStatus(v view, s *adminrpc.DrainStatusResponse) bool {
+	maps.DeleteFunc(s.GetSessions(), func(host string, _ uint64) bool { return !v.AllowsHost(host) })
+	request, _ := v.request.(*adminrpc.ServiceDrainStatusRequest)
+	return v.Allows(request.GetNamespace())
+}
+
+func keepDrainFlow(v view, f *adminrpc.DrainFlow) bool { return v.AllowsHost(f.GetHost()) }
 
 func keepProxy(v view, p *adminpb.Proxy) bool { return v.AllowsObject(p.GetInstance()) }
 

@@ -1,7 +1,8 @@
-// Package clusterdrain implements `isthmus cluster drain` in the leader. This file stores the flag, preview.go predicts where
-// traffic goes, and status.go compares that with the traffic that arrives.
+// Package clusterdrain implements `isthmus cluster drain` and `isthmus service drain` in the leader. This file stores the cluster's
+// flag, preview.go predicts where traffic goes, and status.go compares that with the traffic that arrives. A service's flag is an
+// annotation of its ServiceExport. Where a function takes a service, the zero name means the whole cluster.
 //
-// The flag itself moves the traffic: it is part of the mesh state and of the catalogue, so every cluster ranks this one last.
+// A flag itself moves the traffic: it is part of the mesh state and of the catalogue, so every cluster ranks this one last.
 package clusterdrain
 
 import (
@@ -14,7 +15,6 @@ import (
 	"time"
 
 	"isthmus.dev/isthmus/api/rpc/peerrpc"
-	"isthmus.dev/isthmus/controlplane/explain"
 	"isthmus.dev/isthmus/controlplane/telemetry"
 	"isthmus.dev/isthmus/controlplane/translate/build"
 	"isthmus.dev/isthmus/controlplane/world"
@@ -30,8 +30,8 @@ const directory, file = "federation/drain", "drained"
 
 // Federation is the part of federation.Core that a drain uses.
 type Federation interface {
-	DrainAcknowledged(drained bool) map[mesh.ClusterName]bool
-	PreviewDrain(context.Context) map[mesh.ClusterName]*peerrpc.PreviewDrainResponse
+	DrainAcknowledged(service mesh.ServiceName, drained bool) (map[mesh.ClusterName]bool, time.Duration)
+	PreviewDrain(context.Context, mesh.ServiceName) map[mesh.ClusterName]*peerrpc.PreviewDrainResponse
 	Record(context.Context, audit.Entry) error
 }
 
@@ -62,9 +62,8 @@ type Controller struct {
 	config Config
 	dir    *store.Dir
 
-	mu      sync.Mutex // guards both, and orders changes
+	mu      sync.Mutex // guards drained, and orders changes
 	drained bool
-	changed time.Time // or when this leader started
 }
 
 // Open sends the stored flag to the mesh state. The leader calls it before it publishes a catalogue.
@@ -77,7 +76,7 @@ func Open(ctx context.Context, config Config) (*Controller, error) {
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return nil, fmt.Errorf("find out whether the cluster is drained: %w", err)
 	}
-	c := &Controller{config: config, dir: dir, drained: config.Declared || err == nil, changed: time.Now()}
+	c := &Controller{config: config, dir: dir, drained: config.Declared || err == nil}
 	return c, config.Send(ctx, mesh.SetDrained{Drained: c.drained})
 }
 
@@ -88,8 +87,7 @@ func (c *Controller) Set(ctx context.Context, drained bool) error {
 	trust := c.config.Previewer.Folded().Snapshot().Trust
 	switch {
 	case drained && trust == nil:
-		return hint.Wrap(hint.Code(errors.New("this cluster is in no federation, so its traffic has nowhere to go"), explain.CodeAlone),
-			"join one with 'isthmus cluster join'")
+		return errAlone
 	case drained == c.drained:
 		return nil
 	case c.config.Declared:
@@ -110,7 +108,7 @@ func (c *Controller) Set(ctx context.Context, drained bool) error {
 	if err := write(); err != nil {
 		return fmt.Errorf("store the drain flag: %w", err)
 	}
-	c.drained, c.changed = drained, time.Now()
+	c.drained = drained
 	return c.config.Send(context.WithoutCancel(ctx), mesh.SetDrained{Drained: drained}) // what is stored must take effect
 }
 

@@ -107,11 +107,11 @@ func (e *east) open(t *testing.T, dir string, declared bool) *Controller {
 	return c
 }
 
-func (e *east) DrainAcknowledged(bool) map[mesh.ClusterName]bool {
-	return map[mesh.ClusterName]bool{"north": false}
+func (e *east) DrainAcknowledged(mesh.ServiceName, bool) (map[mesh.ClusterName]bool, time.Duration) {
+	return map[mesh.ClusterName]bool{"north": false}, 0
 }
 
-func (e *east) PreviewDrain(context.Context) map[mesh.ClusterName]*peerrpc.PreviewDrainResponse {
+func (e *east) PreviewDrain(context.Context, mesh.ServiceName) map[mesh.ClusterName]*peerrpc.PreviewDrainResponse {
 	return e.previews
 }
 
@@ -195,7 +195,7 @@ func TestPreviewFollowsEveryRoute(t *testing.T) {
 		{"a split without failover", routes(`isthmus.dev/failover: "false"`, split), "east", web.ClusterSetHost(), "[] pinned"},
 		{"one path is pinned", routes("", byPath), "east", web.ClusterSetHost(), "[north] pinned"},
 	} {
-		outcomes, err := newEast(t, c.yaml).previewer().outcomes(c.drained)
+		outcomes, err := newEast(t, c.yaml).previewer().outcomes(c.drained, mesh.ServiceName{})
 		if got := fmt.Sprint(outcomes[c.host].to, " ", outcomes[c.host].stays); err != nil || got != c.want {
 			t.Errorf("%s: got %q, %v; want %q", c.why, got, err, c.want)
 		}
@@ -207,7 +207,7 @@ func TestSessionThroughGatewayCountsOnce(t *testing.T) {
 	series := traffic.Series{Reporter: traffic.Destination, Source: traffic.Party{Cluster: "west"},
 		Service: db.LocalHost(), Protocol: mesh.TCP}
 	e.metrics.Add(time.Now(), "east", series, traffic.Counts{Opened: 7})
-	status, err := e.open(t, t.TempDir(), true).Status(t.Context(), map[stat.Service]uint64{stat.Service(db): 7})
+	status, err := e.open(t, t.TempDir(), true).Status(t.Context(), mesh.ServiceName{}, map[stat.Service]uint64{stat.Service(db): 7})
 	if got, want := fmt.Sprint(status.GetSessions()), "map[db.shop.svc.clusterset.local:7]"; err != nil || got != want {
 		t.Errorf("got %s, %v; want %s", got, err, want)
 	}
@@ -232,7 +232,8 @@ func TestStatusSortsArrivingTraffic(t *testing.T) {
 	arrive("north", "isthmus-system/sa/isthmus-edge", web.ClusterSetHost(), traffic.Counts{Requests: 300})
 	arrive("east", "shop/sa/a", web.LocalHost(), traffic.Counts{Requests: 200})
 	arrive("east", "shop/sa/a", db.LocalHost(), traffic.Counts{Opened: 5, Closed: 3})
-	status, err := e.open(t, t.TempDir(), true).Status(t.Context(), map[stat.Service]uint64{stat.Service(web): 9, stat.Service(db): 7})
+	open := map[stat.Service]uint64{stat.Service(web): 9, stat.Service(db): 7}
+	status, err := e.open(t, t.TempDir(), true).Status(t.Context(), mesh.ServiceName{}, open)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -23,6 +23,8 @@ const (
 	notGlobal       = "not-global"
 	headless        = "headless"
 	noSidecar       = "no-sidecar"
+	noReport        = "no-report"
+	oldRelease      = "old-release" // until: 10, because 0.8.0 ignores the drain of a service
 )
 
 // outcome is what a drain does to the traffic of one cluster's clients for one host.
@@ -33,17 +35,21 @@ type outcome struct {
 	deniedBy []string // see [Previewer.denials]
 }
 
-// outcomes predicts a drain of any member for this cluster's clients, as `--if cluster:NAME=drained` does.
-func (p Previewer) outcomes(cluster mesh.ClusterName) (map[mesh.Host]outcome, error) {
-	state, err := explain.Apply(p.Folded(), []explain.Change{{Kind: explain.ClusterDrained, A: string(cluster)}}, nil, "")
-	if err != nil {
-		return nil, err
-	}
-	s := state.Snapshot()
+// covers reports whether the drain of a service concerns a host.
+func covers(service mesh.ServiceName, host mesh.Host) bool {
+	name, _, _ := mesh.ParseHost(host)
+	return service == mesh.ServiceName{} || name == service
+}
+
+// outcomes predicts a drain in any member for this cluster's clients, as `--if cluster:NAME=drained` does.
+func (p Previewer) outcomes(cluster mesh.ClusterName, service mesh.ServiceName) (map[mesh.Host]outcome, error) {
+	state := p.Folded()
+	s := state.Apply(explain.Drain(state.Snapshot(), cluster, service)...).Snapshot()
 	receivers, err := explain.Receivers(explain.Mesh{Snapshot: s, Plan: p.Plan().Step(s)}, cluster)
 	if err != nil {
 		return nil, err
 	}
+	maps.DeleteFunc(receivers, func(host mesh.Host, _ []mesh.ClusterName) bool { return !covers(service, host) })
 	out, clients, denials := map[mesh.Host]outcome{}, clientsOf(s), p.denials(cluster)
 	for host, all := range receivers {
 		name, _, _ := mesh.ParseHost(host)
@@ -66,7 +72,7 @@ func (p Previewer) outcomes(cluster mesh.ClusterName) (map[mesh.Host]outcome, er
 		out[host] = o
 	}
 	for name, i := range s.Imports.All() {
-		if i.Resolution.Headless && i.Exporter(cluster) != nil {
+		if i.Resolution.Headless && i.Exporter(cluster) != nil && covers(service, name.ClusterSetHost()) {
 			out[name.ClusterSetHost()] = outcome{stays: headless} // clients choose the pod
 		}
 	}
@@ -87,9 +93,10 @@ func whyStays(s *world.Snapshot, host mesh.Host, cluster mesh.ClusterName, partl
 
 // hasAlternative reports whether other clusters could serve a host, at each port that a drained one serves. h may be nil.
 func hasAlternative(h *translate.Host, drained mesh.ClusterName) (found bool) {
+	isOther := func(v eligibility.Verdict) bool { return v.Cluster != drained && isAlternative(v) }
 	for i := 0; h != nil && i < len(h.Ports); i++ {
 		switch all := (translate.Destination{Host: h, Port: h.Ports[i]}).Verdicts(""); {
-		case slices.ContainsFunc(all, isAlternative):
+		case slices.ContainsFunc(all, isOther):
 			found = true
 		case serves(all, drained):
 			return false
@@ -106,12 +113,12 @@ func serves(all []eligibility.Verdict, cluster mesh.ClusterName) bool {
 func isAlternative(v eligibility.Verdict) bool { return v.Ready > 0 && !v.Lost && !v.Drained }
 
 // For responds to another member that wants to know what its drain does to this cluster's traffic.
-func (p Previewer) For(member mesh.ClusterName) (*peerrpc.PreviewDrainResponse, error) {
-	outcomes, err := p.outcomes(member)
+func (p Previewer) For(member mesh.ClusterName, only mesh.ServiceName) (*peerrpc.PreviewDrainResponse, error) {
+	outcomes, err := p.outcomes(member, only)
 	if err != nil {
 		return nil, err
 	}
-	services, out := map[mesh.ServiceName]*peerrpc.DrainedService{}, &peerrpc.PreviewDrainResponse{}
+	services, out := map[mesh.ServiceName]*peerrpc.DrainedService{}, &peerrpc.PreviewDrainResponse{ForService: only.Name != ""}
 	for _, host := range slices.Sorted(maps.Keys(outcomes)) { // the member knows a service by its clusterset name only
 		name, _, _ := mesh.ParseHost(host)
 		service, o := services[name], outcomes[host]
@@ -128,11 +135,14 @@ func (p Previewer) For(member mesh.ClusterName) (*peerrpc.PreviewDrainResponse, 
 }
 
 // outcomesOf reads a member's preview. It keeps only what concerns this cluster's exports and names known members and reasons.
-func outcomesOf(s *world.Snapshot, preview *peerrpc.PreviewDrainResponse) map[mesh.Host]outcome {
+func outcomesOf(s *world.Snapshot, preview *peerrpc.PreviewDrainResponse, only mesh.ServiceName) map[mesh.Host]outcome {
+	if only.Name != "" && !preview.GetForService() { // until: 10
+		return map[mesh.Host]outcome{only.ClusterSetHost(): {stays: oldRelease}}
+	}
 	out := map[mesh.Host]outcome{}
 	for _, service := range preview.GetServices() {
 		name := mesh.ServiceName{Namespace: service.GetNamespace(), Name: service.GetName()}
-		if local := s.Services.At(name); local == nil || local.Export == nil {
+		if local := s.Services.At(name); local == nil || local.Export == nil || !covers(only, name.ClusterSetHost()) {
 			continue
 		}
 		o := outcome{stays: service.GetStays(), to: members(s, service.GetTo()), deniedBy: members(s, service.GetDeniedBy())}

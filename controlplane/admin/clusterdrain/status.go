@@ -25,26 +25,36 @@ const (
 	maxFlows = 5000
 )
 
-// Status reports where this cluster's traffic goes while it is drained, and how much arrives now. open has the connections that
-// the east-west gateways hold, and may be nil.
-func (c *Controller) Status(ctx context.Context, open map[stat.Service]uint64) (*adminrpc.DrainStatusResponse, error) {
+// Status reports where the traffic of a service, or of this cluster, goes while that is drained, and how much arrives now. open has
+// the connections that the east-west gateways hold, and may be nil.
+func (c *Controller) Status(
+	ctx context.Context, service mesh.ServiceName, open map[stat.Service]uint64,
+) (*adminrpc.DrainStatusResponse, error) {
 	c.mu.Lock()
-	drained, changed := c.drained, c.changed
+	out := &adminrpc.DrainStatusResponse{Drained: c.drained}
 	c.mu.Unlock()
-	s, out := c.config.Previewer.Folded().Snapshot(), &adminrpc.DrainStatusResponse{Drained: drained}
+	s, whole := c.config.Previewer.Folded().Snapshot(), service == mesh.ServiceName{}
+	var consumers []mesh.ClusterName
+	if !whole {
+		export, err := exportOf(s, service)
+		if err != nil {
+			return nil, err
+		}
+		out.Drained, consumers = export.Drained, export.To
+	}
 	if s.Trust == nil {
 		return out, nil
 	}
 	self := s.Trust.Self
-	own, err := c.config.Previewer.outcomes(self)
+	own, err := c.config.Previewer.outcomes(self, service)
 	if err != nil {
 		return nil, err
 	}
-	outcomes := map[mesh.ClusterName]map[mesh.Host]outcome{self: own}
-	previews, acknowledged := c.config.Federation.PreviewDrain(ctx), c.config.Federation.DrainAcknowledged(drained)
+	outcomes, previews := map[mesh.ClusterName]map[mesh.Host]outcome{self: own}, c.config.Federation.PreviewDrain(ctx, service)
+	acknowledged, age := c.config.Federation.DrainAcknowledged(service, out.Drained)
 	for _, m := range s.Trust.Members {
 		switch done, connected := acknowledged[m.Name]; {
-		case m.Name == self:
+		case m.Name == self || !mesh.Admits(consumers, m.Name):
 			continue
 		case !connected:
 			out.Unreachable = append(out.Unreachable, string(m.Name))
@@ -52,15 +62,28 @@ func (c *Controller) Status(ctx context.Context, open map[stat.Service]uint64) (
 			out.Pending = append(out.Pending, string(m.Name))
 		}
 		if preview := previews[m.Name]; preview != nil {
-			outcomes[m.Name] = outcomesOf(s, preview)
-		} else {
-			out.Assumed = append(out.Assumed, string(m.Name))
+			outcomes[m.Name] = outcomesOf(s, preview, service)
+			continue
+		}
+		out.Assumed = append(out.Assumed, string(m.Name))
+		if !whole { // its pods are about to be deleted, so nothing is assumed
+			outcomes[m.Name] = map[mesh.Host]outcome{service.ClusterSetHost(): {stays: noReport}}
 		}
 	}
 	now := time.Now()
-	out.Cluster, out.Measured = string(self), now.Sub(changed) >= quiet+remoteDelay
-	out.Flows = flows(s, outcomes, c.config.Window(now, quiet))
-	out.Sessions = sessions(s, c.config.Window(now, time.Hour), open)
+	rates, history := arrivals(c.config.Window(now, quiet), service), c.config.Window(now, time.Hour)
+	var earlier map[flowKey]float64
+	if !whole {
+		earlier = arrivals(history, service)
+		// The connections of another member's edge proxy stay, but its new ones move.
+		maps.DeleteFunc(earlier, func(k flowKey, _ float64) bool { return k.noSidecar && outcomes[k.from] != nil && k.from != self })
+	}
+	out.Cluster, out.Measured = string(self), age >= quiet+remoteDelay
+	out.Flows, out.Sessions = flows(s, outcomes, rates, earlier), sessions(s, history, open)
+	if !whole {
+		maps.DeleteFunc(out.Sessions, func(host string, _ uint64) bool { return !covers(service, mesh.Host(host)) })
+		out.Service = describeExport(s, service, out.Flows, history.Span)
+	}
 	return out, nil
 }
 
@@ -71,9 +94,14 @@ type flowKey struct {
 	noSidecar bool
 }
 
-// flows combines the traffic that arrives with its predicted outcomes. Exported services are listed without traffic too.
-func flows(s *world.Snapshot, outcomes map[mesh.ClusterName]map[mesh.Host]outcome, w telemetry.Window) []*adminrpc.DrainFlow {
-	rates := arrivals(w)
+// flows combines the traffic that arrives with its predicted outcomes. Exported services are listed without traffic too, and so
+// are the flows that have arrived earlier.
+func flows(
+	s *world.Snapshot, outcomes map[mesh.ClusterName]map[mesh.Host]outcome, rates, earlier map[flowKey]float64,
+) []*adminrpc.DrainFlow {
+	for k := range earlier {
+		rates[k] += 0
+	}
 	for from, of := range outcomes {
 		for host, o := range of {
 			if _, clusterSet, _ := mesh.ParseHost(host); clusterSet || len(o.deniedBy) > 0 {
@@ -87,8 +115,10 @@ func flows(s *world.Snapshot, outcomes map[mesh.ClusterName]map[mesh.Host]outcom
 	var out []*adminrpc.DrainFlow
 	for _, k := range keys[:min(len(keys), maxFlows)] {
 		o := k.outcome(s, outcomes)
+		_, recent := earlier[k]
 		out = append(out, &adminrpc.DrainFlow{
 			Host: string(k.host), From: string(k.from), PerSecond: rates[k], To: o.to, Stays: o.stays, Detail: o.detail, DeniedBy: o.deniedBy,
+			Recent: recent,
 		})
 	}
 	return out
@@ -96,12 +126,12 @@ func flows(s *world.Snapshot, outcomes map[mesh.ClusterName]map[mesh.Host]outcom
 
 // arrivals returns the rates at which this cluster's servers get traffic. A server does not know which of a service's names
 // a local client has called, so the clients' own counts take precedence.
-func arrivals(w telemetry.Window) map[flowKey]float64 {
+func arrivals(w telemetry.Window, service mesh.ServiceName) map[flowKey]float64 {
 	rates, byClients := map[flowKey]float64{}, map[mesh.ServiceName]bool{}
 	for _, reporter := range []traffic.Reporter{traffic.Source, traffic.Destination} {
 		for r := range w.Rows() {
 			key, n := flowKey{host: cmp.Or(r.Backend, r.Service), from: r.Source.Cluster}, r.Requests+r.Opened
-			if !r.InUse() || r.From != w.Self || r.Reporter != reporter || key.host == "" {
+			if !r.InUse() || r.From != w.Self || r.Reporter != reporter || key.host == "" || !covers(service, key.host) {
 				continue
 			}
 			name, _, isService := mesh.ParseHost(key.host)

@@ -14,6 +14,7 @@ import (
 	"isthmus.dev/isthmus/controlplane/world"
 	"isthmus.dev/isthmus/internal/hint"
 	"isthmus.dev/isthmus/mesh"
+	"isthmus.dev/isthmus/mesh/settings"
 )
 
 func ExportName(name mesh.ServiceName) mesh.ObjectName {
@@ -66,6 +67,12 @@ func ExportObject(name mesh.ServiceName, to []string, present *mesh.Export) ([]b
 		}
 		if present.RequireSidecar || present.AcceptEdge {
 			annotations[mesh.AnnotationRequireSidecar] = fmt.Sprint(present.RequireSidecar)
+		}
+		if present.Drained {
+			annotations[settings.Drain.Key] = "true"
+		}
+		if present.WaivesPolicyGap {
+			annotations[settings.WaivePolicyGap.Key] = "true"
 		}
 		spec := map[string]map[string]string{"exportedLabels": present.Labels, "exportedAnnotations": present.Annotations}
 		if maps.DeleteFunc(spec, func(_ string, m map[string]string) bool { return len(m) == 0 }); len(spec) > 0 {

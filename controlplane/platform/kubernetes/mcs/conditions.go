@@ -48,7 +48,7 @@ func importCondition(s *world.Snapshot, i *mesh.Import) (ready metav1.Condition,
 }
 
 // exportConditions returns Valid, Ready and Conflict, or nothing if the snapshot does not have the ServiceExport yet. failure is
-// why a valid export does not work, as far as the snapshot does not show it. RoutesSkipped follows only if it is true.
+// why a valid export does not work, as far as the snapshot does not show it. Our own conditions follow only if true.
 func exportConditions(s *world.Snapshot, name mesh.ServiceName, failure string) []metav1.Condition {
 	object := mesh.ObjectName{Kind: config.KindServiceExport, Namespace: name.Namespace, Name: name.Name}
 	invalid := func(reason, message string) []metav1.Condition {
@@ -69,8 +69,10 @@ func exportConditions(s *world.Snapshot, name mesh.ServiceName, failure string) 
 		i = nil
 	}
 	out := []metav1.Condition{condition("Valid", true, "Valid", ""), exportReady(s, name, failure), conflict(i)}
-	if message := analyze.ExportSummary(s, name); message != "" {
-		out = append(out, condition(analyze.ExportCondition, true, analyze.ExportReason, message))
+	for _, c := range analyze.ExportConditions(s, name) {
+		if c.Message != "" {
+			out = append(out, condition(c.Type, true, c.Reason, c.Message))
+		}
 	}
 	return out
 }

@@ -4,6 +4,8 @@ import (
 	"testing"
 	"testing/synctest"
 
+	"k8s.io/apimachinery/pkg/api/meta"
+
 	"isthmus.dev/isthmus/mesh"
 	"isthmus.dev/isthmus/rule"
 	"isthmus.dev/isthmus/rule/admission"
@@ -27,6 +29,8 @@ func TestDrainSendsClientsWithoutSidecarToTheEdge(t *testing.T) {
 		l.expectEndpoints("east 10.0.1.1:8080 true", "west 10.0.0.9:20000 false")
 		l.send(fromWest(), mesh.SetDrained{})
 		l.expectEndpoints("east 10.0.1.1:8080 true", "west 10.0.0.9:20000 false")
+		l.send(mesh.SetObject{Name: export.Name, Value: &mesh.Export{Drained: true}})
+		l.expectEndpoints("east 10.0.1.1:8080 false", "west 10.0.0.9:20000 true")
 	})
 }
 
@@ -44,5 +48,20 @@ func TestClientsWithoutSidecarAreNotDrainedIntoAFailure(t *testing.T) {
 		policy.Boundary = &mesh.Boundary{By: "the test", Clusters: []string{"east"}}
 		l.send(mesh.SetObject{Name: name, Value: &rule.Object{Name: name, Policy: policy}})
 		l.expectEndpoints("east 10.0.1.1:8080 true")
+	})
+}
+
+func TestExportStatusNamesAPolicyGap(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		l, strict := newLeaderLab(t), fromWest().(mesh.SetRemote)
+		strict.Catalogue.Services[web].Admission = (&admission.Summary{Guards: []admission.Guard{{Allow: "shop/nobody"}}}).Encode()
+		l.lead(append(localService(false, 1), strict)...)
+		l.create(l.exports.kind, web)
+		l.send()
+		l.expectCondition("PoliciesDiffer", "UnrestrictedExporter", "restricted in west by shop/nobody but not in east")
+		l.send(fromWest())
+		if stale := meta.FindStatusCondition(l.exports.get(web).Status.Conditions, "PoliciesDiffer"); stale != nil {
+			t.Errorf("the condition outlasts the policy: %+v", stale)
+		}
 	})
 }

@@ -174,11 +174,11 @@ func lostRestriction(kind string, o metav1.Object) error {
 	return nil
 }
 
-// ownSettings encodes an export's annotations in our domain.
+// ownSettings encodes an export's annotations in our domain. A drain or a waiver does not detach an export from its namespace.
 func ownSettings(e *mcsv1.ServiceExport) string {
-	values := url.Values{}
+	values, ignored := url.Values{}, []string{annotationWritten, settings.Drain.Key, settings.WaivePolicyGap.Key}
 	for key, value := range e.Annotations {
-		if domain, name, _ := strings.Cut(key, "/"); domain == "isthmus.dev" && key != annotationWritten {
+		if domain, name, _ := strings.Cut(key, "/"); domain == "isthmus.dev" && !slices.Contains(ignored, key) {
 			values.Set(name, value)
 		}
 	}

@@ -38,9 +38,9 @@ spec: {hosts: [web], tcp: [{match: [{sourceNamespace: bank}], route: [{destinati
 		l.send(route)
 		warnsAtAdmission(route)
 		warnsAtAdmission(export)
-		l.expectCondition("RoutesSkipped", analyze.ExportReason, "VirtualService shop/canary spec.tcp[0].match[0]: importing clusters skip")
+		l.expectCondition("RoutesSkipped", "RestrictedInImporters", "VirtualService shop/canary spec.tcp[0].match[0]: importing clusters skip")
 		l.send(mesh.SetObject{Name: backend.ID(), Value: backend.Value})
-		l.expectCondition("RoutesSkipped", analyze.ExportReason, "Service shop/next is not exported")
+		l.expectCondition("RoutesSkipped", "RestrictedInImporters", "Service shop/next is not exported")
 		l.send(mesh.SetObject{Name: route.Name})
 		if stale := meta.FindStatusCondition(l.exports.get(web).Status.Conditions, "RoutesSkipped"); stale != nil {
 			t.Errorf("the condition outlasts the route: %+v", stale)

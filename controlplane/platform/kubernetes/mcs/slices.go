@@ -108,7 +108,7 @@ func slicesOf(snapshot *world.Snapshot, i *mesh.Import) (out []slice) {
 		switch {
 		case e.Withdrawn || all.outside(k):
 		case e.Local != nil:
-			s.addLocal(e.Local, exportedEndpoints(snapshot, e.Local), drainedPorts(snapshot, i))
+			s.addLocal(e.Local, exportedEndpoints(snapshot, e.Local), drainedPorts(snapshot, i, e))
 		case i.Resolution.Headless:
 			s.addPods(e.Remote)
 		}

@@ -34,8 +34,10 @@ func (c *Controller) sync(ctx context.Context, name mesh.ServiceName) (problem s
 	if export := c.exports.get(name); export != nil {
 		_, failed := c.exports.update(ctx, export, func(e *mcsv1.ServiceExport) {
 			conditions := exportConditions(s, name, failure)
-			if len(conditions) > 0 && meta.FindStatusCondition(conditions, analyze.ExportCondition) == nil {
-				meta.RemoveStatusCondition(&e.Status.Conditions, analyze.ExportCondition)
+			for _, kind := range []string{analyze.RoutesSkipped, analyze.PoliciesDiffer} {
+				if len(conditions) > 0 && meta.FindStatusCondition(conditions, kind) == nil {
+					meta.RemoveStatusCondition(&e.Status.Conditions, kind)
+				}
 			}
 			for _, condition := range conditions {
 				condition.ObservedGeneration = e.Generation

@@ -30,10 +30,10 @@ func (all verdicts) outside(exporter int) bool {
 	return false
 }
 
-// drainedPorts returns the ports at which this cluster is drained and an edge proxy can carry connections to a better exporter.
+// drainedPorts returns the ports at which an edge proxy can carry connections to a better exporter, if this cluster's is drained.
 // At those, the local endpoints are the standby.
-func drainedPorts(snapshot *world.Snapshot, i *mesh.Import) (out []mesh.DeclaredPort) {
-	if !snapshot.Drained || len(snapshot.Edges) == 0 {
+func drainedPorts(snapshot *world.Snapshot, i *mesh.Import, own *mesh.Exporter) (out []mesh.DeclaredPort) {
+	if !own.Drained || len(snapshot.Edges) == 0 {
 		return nil
 	}
 	all := verdictsOf(snapshot, i)

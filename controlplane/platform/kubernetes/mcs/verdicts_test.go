@@ -148,7 +148,7 @@ func TestAllReadersAgreeOnExporters(t *testing.T) {
 		before, s := build.From(state.Snapshot(), translate.Options{}), state.Apply(mesh.SetDrained{Drained: true}).Snapshot()
 		plan := before.Step(s)
 		got := map[string][]string{"a sidecar": firstPriority(t, plan, sidecar), "a client without a sidecar": {"east"}, "explain": nil}
-		if len(drainedPorts(s, s.Imports.At(web))) > 0 {
+		if len(drainedPorts(s, s.Imports.At(web), s.Imports.At(web).Exporter("east"))) > 0 {
 			got["a client without a sidecar"] = firstPriority(t, plan, edgeProxy)
 		}
 		call := explain.Call{From: "client.shop", Host: string(web.ClusterSetHost()), Port: 80}
@@ -162,7 +162,7 @@ func TestAllReadersAgreeOnExporters(t *testing.T) {
 			}
 		}
 		previewer := clusterdrain.Previewer{Folded: func() world.Folded { return state }, Plan: func() build.Plan { return before }}
-		preview, err := previewer.For("east")
+		preview, err := previewer.For("east", mesh.ServiceName{})
 		if err != nil || len(preview.Services) != 1 || preview.Services[0].Stays != stays {
 			t.Fatalf("the preview is %v, %v; want the reason %q", preview, err, stays)
 		}
