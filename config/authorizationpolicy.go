@@ -20,7 +20,7 @@ const (
 // authorizationPolicyFields says what is done with each field of security.istio.io AuthorizationPolicy.
 var authorizationPolicyFields = fieldTable(targetFields, []field{
 	{path: "spec.selector.matchLabels", note: "Without a selector, the object applies to every workload in its namespace. In the root namespace it applies to all namespaces.", test: "rule TestGuardOf"},
-	{path: "spec.action", standard: "ALLOW", note: "ALLOW and DENY policies with the annotation `istio.io/dry-run: \"true\"` only log what they would deny. AUDIT writes matching requests to the sidecar's log and does not affect the decision. CUSTOM uses external authorization for HTTP requests, and denies matching connections on TCP ports.", test: "translate TestWhoMayCall"},
+	{path: "spec.action", standard: "ALLOW", note: "ALLOW and DENY policies with the annotation `istio.io/dry-run: \"true\"` only count and log what they would deny. AUDIT writes matching requests to the sidecar's log and does not affect the decision. CUSTOM uses external authorization for HTTP requests, and denies matching connections on TCP ports.", test: "translate TestWhoMayCall"},
 	{path: "spec.provider.name", note: "A provider in `extensionProviders` of MeshSettings. Only with action CUSTOM. If the provider does not exist, matching traffic is denied.", test: "translate TestAsk"},
 	{path: "spec.rules.from.source.principals", note: "`<cluster>.<federation>/…` matches one cluster, and `<federation>/…` matches any member. " + callerNote, test: "translate TestWhoIsMeant"},
 	{path: "spec.rules.from.source.notPrincipals", note: "See `principals`.", test: "translate TestWhoIsMeant"},

@@ -157,19 +157,19 @@ func (v *view) accessOfConnections(g rule.Guard, stat string) []*listenerv3.Filt
 
 // requestPolicyLogs log the requests that AUDIT and dry-run policies match. Every connection manager with policies has them, so
 // that the first such policy changes only routes.
-var requestPolicyLogs = policyLogs(requestLine)
+func requestPolicyLogs(calls side) []*accesslogv3.AccessLog { return policyLogs(requestLine, calls) }
 
 // connectionPolicyLogs returns the same logs for connections, or nil if no policy needs them.
-func connectionPolicyLogs(g rule.Guard) []*accesslogv3.AccessLog {
+func connectionPolicyLogs(g rule.Guard, calls side) []*accesslogv3.AccessLog {
 	if !slices.ContainsFunc(g.Said, onlyLogs) {
 		return nil
 	}
-	return policyLogs(connectionLine)
+	return policyLogs(connectionLine, calls)
 }
 
-func policyLogs(what string) []*accesslogv3.AccessLog {
+func policyLogs(what string, calls side) []*accesslogv3.AccessLog {
 	hinted := &matcherv3.ValueMatcher{MatchPattern: &matcherv3.ValueMatcher_BoolMatch{BoolMatch: true}}
-	return append(dryRunLogs(what), policyLog("isthmus.audit", "audit", what, "envoy.common", "access_log_hint", hinted))
+	return append(dryRunLogs(what, calls), policyLog("isthmus.audit", "audit", what, "envoy.common", "access_log_hint", hinted))
 }
 
 // policyLog logs the requests or connections for which a filter has set a metadata key to a value.

@@ -106,7 +106,7 @@ func withChosenPorts(ports []*appPort, guard rule.Guard) []*appPort {
 // plaintextTCP returns the filters that apply the policies to a connection and pass it to an Envoy cluster.
 func (in *inbound) plaintextTCP(g rule.Guard, stat, cluster string, calls side) []*listenerv3.Filter {
 	proxy := tcpTo(stat, cluster)
-	proxy.AccessLog = connectionPolicyLogs(g)
+	proxy.AccessLog = connectionPolicyLogs(g, calls)
 	counting(proxy, calls.connections())
 	return append(in.accessOfConnections(g, stat), filter("envoy.filters.network.tcp_proxy", proxy))
 }
@@ -117,7 +117,7 @@ func (in *inbound) plaintextManager(p *appPort, calls side, routes string) *hcmv
 	m.CommonHttpProtocolOptions.MaxHeadersCount, m.MaxRequestHeadersKb = u32(resilience.PassedHeaderFields), u32(resilience.PassedHeaderKB)
 	m.EarlyHeaderMutationExtensions = sanitize(append(fromApplication(in.guard.Protocols), p.keepVersion(versionFromClient)...))
 	m.ForwardClientCertDetails = hcmv3.HttpConnectionManager_SANITIZE
-	reportStreams(m, append(slices.Concat(requestPolicyLogs, calls.requests(true)), calls.deniedRequests())...)
+	reportStreams(m, append(slices.Concat(requestPolicyLogs(calls), calls.requests(true)), calls.deniedRequests())...)
 	m.Tracing = ifTracing(in.guard.Protocols, calls.traced())
 	m.HttpFilters = chain(append(p.httpFilters(), rule.Filter{Place: rule.RouterPlace, HTTP: httpFilter(routerFilter, router(in.guard.Protocols))})...)
 	tuneManager(m, in.extensions(p))

@@ -23,6 +23,9 @@ var exportVerdict = tag(denial.TagExport, "%DYNAMIC_METADATA("+rbacFilter+":enfo
 // deniedAtGateway counts the requests that an ingress or egress gateway denies.
 var deniedAtGateway = atCaller(askedFor(mesh.HTTP, ofRule)).deniedRequests()
 
+// gatewayPolicyLogs are its logs of AUDIT and dry-run policies.
+var gatewayPolicyLogs = requestPolicyLogs(atCaller(askedFor(mesh.HTTP, ofRule)))
+
 // deniedRequests counts the requests that the proxy itself denies.
 func (s side) deniedRequests(more ...*statsv3.Config_Tag) *accesslogv3.AccessLog {
 	// Envoy derives a gRPC status from the HTTP status, so one filter finds 401 and 403 in both protocols.

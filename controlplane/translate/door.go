@@ -183,10 +183,10 @@ func (v *view) connections(set *chainSet, w *Way, r connectionRoute, guard rule.
 	port, stat := mesh.Port{Number: w.ExposedPort(), Protocol: mesh.TCP}, mesh.IngressStatName(w.Port)
 	resolve := func(targets []rule.Target) []Resolved { return ResolveAll(outside, port, targets, r.rules, find) }
 	return withLogging(connectionGuard(guard, []uint32{w.Port}), w.Name, func(name string, g rule.Guard) *choice {
-		policies := slices.Clip(v.accessOfConnections(g, stat))
+		policies, logs := slices.Clip(v.accessOfConnections(g, stat)), connectionPolicyLogs(g, atCaller(askedFor(mesh.TCP, ofRule)))
 		to := routeConnections(r.rule.Targets, resolve, func(one []Resolved) *choice {
 			return set.addByContent(name, gatewayConnections, func(count []*accesslogv3.AccessLog) *listenerv3.FilterChain {
-				return w.filterChain("", append(policies, connections(stat, withIdleLimit(one), count, connectionPolicyLogs(g)...)...))
+				return w.filterChain("", append(policies, connections(stat, withIdleLimit(one), count, logs...)...))
 			})
 		})
 		return arrival{port: w.Port, inside: client == meshClient}.unlessDenied(policies, to, set.add)

@@ -49,8 +49,9 @@ func (in *inbound) opaqueChains(p *appPort, name string, c callers) *choice {
 	allowed := filter(networkRBACFilter, &rbacv3.RBAC{StatPrefix: stat, Rules: in.rbac(c)})
 	direct := func(name string, g rule.Guard) *choice {
 		proxy := proxyAfterHandshake(stat, p.name(mesh.TCP))
-		proxy.AccessLog = append(proxy.AccessLog, connectionPolicyLogs(g)...)
-		counting(proxy, atServer(p.asked(mesh.TCP)).unsaid().connections())
+		calls := atServer(p.asked(mesh.TCP)).unsaid()
+		proxy.AccessLog = append(proxy.AccessLog, connectionPolicyLogs(g, calls)...)
+		counting(proxy, calls.connections())
 		filters := []*listenerv3.Filter{filter("envoy.filters.network.set_filter_state", &statev3.Config{OnDownstreamTlsHandshake: setPeer()}), allowed}
 		filters = append(append(filters, in.accessOfConnections(g, stat)...), filter("envoy.filters.network.tcp_proxy", proxy))
 		admitted := func(g rule.Guard) *matcherv3.StringMatcher { return in.admitted(c, g, at) }

@@ -124,7 +124,7 @@ func (w *Way) manager(guard rule.Guard, client clientKind) *hcmv3.HttpConnection
 	limitClients(m, guard, client)
 	tuneManager(m, &w.extensions)
 	calls := gatewayCalls
-	reportStreams(m, append(slices.Concat(requestPolicyLogs, calls.requests), deniedAtGateway)...)
+	reportStreams(m, append(slices.Concat(gatewayPolicyLogs, calls.requests), deniedAtGateway)...)
 	m.Tracing = ifTracing(guard.Protocols, calls.traced)
 	m.HttpFilters = withTwinLoader(chain(slices.Concat(accessFilters(), routeFilters, []rule.Filter{gatewayGRPCWeb})...))
 	// A JWT or an external authorizer can select another route than the CORS filter saw, so the filter runs again after them.

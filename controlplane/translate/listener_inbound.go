@@ -206,7 +206,8 @@ func (v *view) inboundTCPContext(c callers, admitted *matcherv3.StringMatcher) *
 func (in *inbound) inboundHTTP(p *appPort) []*listenerv3.Filter {
 	guard := in.guard
 	m := connectionManager(mesh.InboundStatName(p.number), InboundName(p.number), guard.Paths, guard.Protocols)
-	serveSidecars(m, guard.Protocols, atServer(p.asked(p.httpProtocol())), true, p.keepVersion(versionFromSidecar), requestPolicyLogs...)
+	calls := atServer(p.asked(p.httpProtocol()))
+	serveSidecars(m, guard.Protocols, calls, true, p.keepVersion(versionFromSidecar), requestPolicyLogs(calls)...)
 	m.HttpFilters = chain(append([]rule.Filter{
 		{Place: rule.PeerPlace, HTTP: httpFilter(setStateFilter, &httpstatev3.Config{OnRequestHeaders: []*statevaluev3.FilterStateValue{setSaid()}})},
 		{Place: rule.AuthorizationPlace, HTTP: denyByDefault()},

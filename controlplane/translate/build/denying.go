@@ -56,6 +56,8 @@ func reasonsOf(a *rule.Access) []denial.Reason {
 	switch {
 	case a.Effect == rule.Admit:
 		return []denial.Reason{denial.Authorization, denial.Handshake}
+	case a.Effect == rule.DryRunAdmit:
+		return []denial.Reason{denial.DryRunAllow}
 	case a.Effect == rule.Refuse:
 		return []denial.Reason{denial.Handshake}
 	case a.Effect == rule.Ask:
