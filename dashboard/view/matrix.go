@@ -9,7 +9,8 @@ import (
 // Matrix is all pairs of clusters between which there are calls: a row each, and many rows.
 type Matrix struct {
 	Clusters []string `json:"clusters"` // by region
-	// Pairs are the places in Clusters of the caller and of the server, requests in a minute, and 1 if calls fail.
+	// Pairs are the places in Clusters of the caller and of the server, the last minute's calls, and their health:
+	// 0 well, 1 failing, 2 denying, 3 degraded.
 	Pairs [][4]uint64 `json:"pairs"`
 }
 
@@ -23,24 +24,17 @@ func MatrixOf(members *adminpb.ListClustersResponse, edges *adminpb.EdgesRespons
 	for i, c := range list {
 		out.Clusters, at[c.GetName()] = append(out.Clusters, c.GetName()), i
 	}
+	pairs := network{} // Istio's clients have an edge of their own
 	for _, e := range edges.GetEdges() {
-		from, known := at[e.GetSource().GetCluster()]
-		to, found := at[e.GetDestination().GetCluster()]
-		if !known || !found {
-			continue
+		pairs.add(e.GetSource().GetCluster(), e.GetDestination().GetCluster(), e)
+	}
+	roads, _ := pairs.roads(len(pairs), func(string) bool { return false })
+	for _, r := range roads {
+		from, known := at[r.From]
+		if to, found := at[r.To]; known && found {
+			state := slices.Index([]Health{Well, Failing, Denying, Degraded}, r.Health)
+			out.Pairs = append(out.Pairs, [4]uint64{uint64(from), uint64(to), r.Requests, uint64(state)})
 		}
-		r := network{}.add("", "", e).road(func(string) bool { return false })
-		failed := uint64(0)
-		if r.Health != Well {
-			failed = 1
-		}
-		pair := [4]uint64{uint64(from), uint64(to), uint64(r.RPS*60 + 0.5), failed}
-		// Istio's clients have an edge of their own, which is sorted next to their cluster's.
-		if last := len(out.Pairs) - 1; last >= 0 && slices.Equal(out.Pairs[last][:2], pair[:2]) {
-			pair[2], pair[3] = pair[2]+out.Pairs[last][2], max(failed, out.Pairs[last][3])
-			out.Pairs = out.Pairs[:last]
-		}
-		out.Pairs = append(out.Pairs, pair)
 	}
 	return out
 }

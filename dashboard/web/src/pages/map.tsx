@@ -1,6 +1,6 @@
 import { useEffect, useMemo, useState } from 'preact/hooks'
 import { CallCharts } from '../chart/calls'
-import type { Cluster, Matrix, Pages } from '../data'
+import type { Cluster, Health, Matrix, Pages } from '../data'
 import { once } from '../feed'
 import { duration, milliseconds, rate, whole } from '../format'
 import { Live } from '../live'
@@ -94,14 +94,17 @@ function Clusters({ data, region }: { data: Pages['map']; region: string }) {
   )
 }
 
-interface Pair { from: string; to: string; requests: number; failing: boolean }
+interface Pair { from: string; to: string; requests: number; health: Health }
+
+/** pairHealth is in the order of view.MatrixOf. */
+const pairHealth: Health[] = ['well', 'failing', 'denying', 'degraded']
 
 function MatrixPage({ data }: { data: Matrix }) {
-  const pairs = useMemo(() => data.pairs.map(([from, to, requests, failing]): Pair => ({ from: data.clusters[from] ?? '', to: data.clusters[to] ?? '', requests, failing: failing > 0 })), [data])
+  const pairs = useMemo(() => data.pairs.map(([from, to, requests, state]): Pair => ({ from: data.clusters[from] ?? '', to: data.clusters[to] ?? '', requests, health: pairHealth[state] ?? 'unknown' })), [data])
   const columns: Shown<Pair>[] = [
     { key: 'from', title: t('from'), value: (p) => p.from },
     { key: 'to', title: t('to'), value: (p) => p.to },
-    { key: 'health', title: t('health'), value: (p) => (p.failing ? 0 : 1), cell: (p) => <Chip health={p.failing ? 'failing' : 'well'} /> },
+    { key: 'health', title: t('health'), value: (p) => worstFirst(p.health), cell: (p) => <Chip health={p.health} /> },
     { key: 'requests', title: t('requests'), number: true, value: (p) => p.requests, cell: (p) => whole(p.requests, language.value) },
   ]
   return (
