@@ -230,7 +230,7 @@ docs: ## build the manual as a site with search in .cache/docs/site; fails on a 
 	@hack/docs/build.py
 
 .PHONY: gen
-gen: ## regenerate the wire formats' Go code from api/
+gen: ## regenerate the wire formats' Go code and the dashboard's types
 	@hack/gen.sh
 
 .PHONY: verify-gen

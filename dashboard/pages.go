@@ -179,32 +179,16 @@ func find(text string) (ask, error) {
 	return a, nil
 }
 
-// standing is what every page says of the cluster that it was asked of.
-type standing struct {
-	Cluster    string `json:"cluster"`
-	Federation string `json:"federation"`
-	Role       string `json:"role"`
-	Region     string `json:"region"`
-	Ready      bool   `json:"ready"`
-	Version    string `json:"version"`
-	// Past is what can be looked back at; null: nothing.
-	Past   *view.Past `json:"past"`
-	Writes bool       `json:"writes"` // this dashboard may change something
-	// Asked is how many other clusters tell of their calls, how often, and what comes of it.
-	Asked          uint32  `json:"asked"`
-	PeriodSeconds  float64 `json:"periodSeconds"`
-	BytesPerSecond float64 `json:"bytesPerSecond"`
-}
-
 func readStatus(ctx context.Context, c clients, _ ask) (any, error) {
 	s, err := c.federation.Status(ctx, &adminpb.StatusRequest{})
 	if err != nil {
 		return nil, err
 	}
 	o := s.GetObserving()
-	out := standing{
-		s.GetCluster(), s.GetFederation(), s.GetRole(), s.GetRegion(), s.GetReady(), s.GetVersion(), nil, c.writes,
-		o.GetClusters(), float64(o.GetPeriodMs()) / 1000, math.Round(o.GetBytesPerSecond()),
+	out := view.Standing{
+		Cluster: s.GetCluster(), Federation: s.GetFederation(), Role: s.GetRole(), Region: s.GetRegion(), Ready: s.GetReady(),
+		Version: s.GetVersion(), Writes: c.writes,
+		Asked: o.GetClusters(), PeriodSeconds: float64(o.GetPeriodMs()) / 1000, BytesPerSecond: math.Round(o.GetBytesPerSecond()),
 	}
 	past, err := c.mesh.Past(ctx, &adminpb.PastRequest{})
 	if status.Code(err) == codes.Unimplemented {

@@ -1,16 +1,17 @@
 #!/bin/sh
-# Regenerates the Go code of every .proto file, and copies the definitions of APIs that install puts into a cluster from the
-# modules that the product is built with. No plugin runs remotely; the network is used only to build the tools the first time
-# (Go module proxy).
+# Regenerates the Go code of every .proto file and the dashboard's TypeScript types, and copies the definitions of APIs that
+# install puts into a cluster from the modules that the product is built with. No plugin runs remotely; the network is used only
+# to build the tools the first time (Go module proxy).
 #
 #   hack/gen.sh            write the files
 #   hack/gen.sh --verify   write nothing; exit 1 and print the difference when the committed files are stale
 set -eu
 root=$(cd "$(dirname "$0")/.." && pwd)
 cd "$root"
-"$root/hack/tools.sh" buf protoc-gen-go protoc-gen-go-grpc
+"$root/hack/tools.sh" buf protoc-gen-go protoc-gen-go-grpc tstypes
 
 crds=deploy/chart/charts/crds/files
+types=dashboard/web/src/view.gen.ts
 
 # generated OUT lists the generated files below folder OUT, one a line.
 generated() {
@@ -53,8 +54,12 @@ trap 'rm -rf "$stage"' EXIT INT TERM
 .tools/buf generate --output "$stage"
 definitions "$stage"
 
+# typescript prints the types of the dashboard's JSON. It reads the Go code in the tree.
+typescript() { .tools/tstypes ./dashboard/view ./api/adminjson; }
+
 if [ "${1-}" = --verify ]; then
 	status=0
+	typescript | diff -u "$types" - >&2 || status=1
 	for file in $( (generated "$root"; generated "$stage") | LC_ALL=C sort -u); do
 		[ -f "$stage/$file" ] || { echo "gen: $file no longer has a .proto source" >&2; status=1; continue; }
 		diff -u "$root/$file" "$stage/$file" >&2 || status=1
@@ -71,3 +76,8 @@ for file in $(generated "$stage"); do
 	mv -f "$stage/$file" "$file"
 	echo "gen: wrote $file" >&2
 done
+typescript >"$stage/types.ts"
+if ! cmp -s "$stage/types.ts" "$types"; then
+	mv -f "$stage/types.ts" "$types"
+	echo "gen: wrote $types" >&2
+fi

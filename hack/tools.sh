@@ -3,7 +3,7 @@
 # Go's build cache makes a second run cheap; a tool is replaced by rename, so two runs at once are harmless.
 set -eu
 root=$(cd "$(dirname "$0")/.." && pwd)
-[ $# -gt 0 ] || set -- buf golangci-lint gotestsum protoc-gen-go protoc-gen-go-grpc staticcheck
+[ $# -gt 0 ] || set -- buf golangci-lint gotestsum protoc-gen-go protoc-gen-go-grpc staticcheck tstypes
 mkdir -p "$root/.tools"
 
 fetch_buf() {
@@ -37,6 +37,7 @@ for tool in "$@"; do
 	protoc-gen-go-grpc) package=google.golang.org/grpc/cmd/protoc-gen-go-grpc ;;
 	gotestsum) package=gotest.tools/gotestsum ;;
 	staticcheck) package=honnef.co/go/tools/cmd/staticcheck ;;
+	tstypes) package=./tstypes ;;
 	*) echo "tools: error: unknown tool $tool" >&2 && exit 64 ;;
 	esac
 	out=$root/.tools/$tool

@@ -1,4 +1,4 @@
-import type { Finding } from './finding'
+import type { Finding } from './view.gen'
 import type { ClusterChanges } from './servicechanges'
 
 // The data of the pages about access, workloads and gateways, as api/rpc/adminrpc/inspect.proto defines it.

@@ -7,10 +7,10 @@ import { moment, whole } from '../format'
 import { disconnected } from '../live'
 import { Command, hostName, Link } from '../parts'
 import { withFlags } from '../shell'
-import { language, t } from '../text'
+import { known, language, t } from '../text'
 
 const [mostProblems, mostServices] = [4, 8]
-const marks = { well: '●', degraded: '◐', failing: '▲', stale: '◌' }
+const marks: Record<string, string> = { well: '●', degraded: '◐', failing: '▲', stale: '◌' }
 
 /** Verdict is green only while the list is empty and current. */
 export function Verdict({ feed: { data, failure, gone } }: { feed: Feed<Problems> }): JSX.Element {
@@ -47,7 +47,7 @@ function Entry({ of: p }: { of: Problem }): JSX.Element {
   return (
     <li class={p.severity}>
       <p>
-        {p.severity !== 'advice' && <span class={'level ' + (p.severity === 'critical' ? 'error' : 'warning')}>{t(p.severity)}</span>}
+        {p.severity !== 'advice' && <span class={'level ' + (p.severity === 'critical' ? 'error' : 'warning')}>{known(p.severity)}</span>}
         {' '}<b>{sentence(p.summary)}</b> {p.since && <span class="quiet">{t('sinceThen', { time: moment(p.since, language.value) })}</span>}
       </p>
       <dl>

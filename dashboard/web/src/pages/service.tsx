@@ -22,10 +22,10 @@ export function ServicePage({ data }: { data: Detail }) {
   const places: Shown<Place>[] = [
     { key: 'cluster', title: t('cluster'), value: (p) => p.cluster },
     { key: 'health', title: t('health'), value: (p) => worstFirst(p.health), cell: (p) => <>{p.unreachable ? <ClusterState name={p.cluster} otherwise={p.unreachable} /> : <Chip health={p.health} />}{stateOf(p.cluster) === 'drained' && <> <ClusterState name={p.cluster} otherwise="" /></>}{p.downSince && <> {t('sinceThen', { time: moment(p.downSince, l) })}</>}
-      {p.unreachable && p.routing && <> {t('unreachableExporter', { age: duration(p.ageSeconds, l), routing: t(routingText[p.routing]) })}</>}</> },
+      {p.unreachable && p.routing && <> {t('unreachableExporter', { age: duration(p.ageSeconds, l), routing: routingText(p) })}</>}</> },
     { key: 'ready', title: t('running'), number: true, value: (p) => p.healthy, cell: (p) => `${p.unreachable ? '?' : whole(p.healthy, l)} / ${whole(p.total, l)}` },
     ...callColumns(s.places, () => tcp),
-    { key: 'localities', title: t('localities'), minor: true, value: (p) => Object.entries(p.localities).map(([zone, n]) => `${zone.replace(/^\/(?=.)/, '')} (${p.unreachable ? '?' : n})`).join(', ') },
+    { key: 'localities', title: t('localities'), minor: true, value: (p) => Object.entries(p.localities ?? {}).map(([zone, n]) => `${zone.replace(/^\/(?=.)/, '')} (${p.unreachable ? '?' : n})`).join(', ') },
   ]
   if (seconds(route.value.query['at']) === null) { // how old it was earlier nobody remembers
     places.push({ key: 'age', title: t('age'), number: true, minor: true, value: (p) => p.ageSeconds, cell: (p) => duration(p.ageSeconds, l) })
@@ -58,7 +58,7 @@ export function ServicePage({ data }: { data: Detail }) {
       </p>
       <DeepestFailures of={s.dependencies} />
       <FailureTable of={s} />
-      <DenialTable of={s.denials} />
+      <DenialTable of={s.denials} dryRun={s.dryRunDenials} />
       {lacksCluster && clusters}
       <CallCharts query={{ namespace: s.namespace, name: s.name }} tcp={tcp} />
       {!lacksCluster && clusters}

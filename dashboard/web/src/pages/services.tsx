@@ -8,7 +8,7 @@ import { Chip, Command, Empty, Link, ShowAll, showsAll } from '../parts'
 import { sh } from '../shell'
 import { inDeadCluster, isTCP } from '../states'
 import { Table, type Shown } from '../table'
-import { known, language, t } from '../text'
+import { known, language, t, type Key } from '../text'
 import { denied } from './denials'
 import { sessionColumns } from './sessions'
 
@@ -61,7 +61,8 @@ export function Services({ data }: { data: Pages['services'] }) {
   )
 }
 
-export const routingText = { served: 'endpointsServed', demoted: 'endpointsDemoted', withdrawn: 'endpointsWithdrawn' } as const
+const routings: Record<string, Key> = { served: 'endpointsServed', demoted: 'endpointsDemoted', withdrawn: 'endpointsWithdrawn' }
+export const routingText = (p: Place) => t(routings[p.routing ?? ''] ?? p.health)
 
 /** placeText hides an unreachable cluster's count of healthy endpoints. */
 function placeText(p: Place): string {
@@ -75,5 +76,5 @@ const mostPlaces = 8 // that are named in a row
 function Places({ of }: { of: Service }) {
   const rest = of.places.length - mostPlaces
   const shown = rest > 0 ? [...of.places].sort((a, b) => worstFirst(a.health) - worstFirst(b.health)).slice(0, mostPlaces) : of.places
-  return <>{shown.map((p) => <span key={p.cluster} class={'place ' + p.health} title={t(p.routing ? routingText[p.routing] : p.health)}>{inDeadCluster(p) && <span aria-hidden="true">✕ </span>}{placeText(p)}</span>)}{rest > 0 && <span class="quiet">+{rest}</span>}</>
+  return <>{shown.map((p) => <span key={p.cluster} class={'place ' + p.health} title={routingText(p)}>{inDeadCluster(p) && <span aria-hidden="true">✕ </span>}{placeText(p)}</span>)}{rest > 0 && <span class="quiet">+{rest}</span>}</>
 }

@@ -26,10 +26,10 @@ export function TrustPage({ data }: { data: Trust }) {
     { key: 'id', title: t('root'), value: (r) => r.id, cell: (r) => <code>{r.id}</code> },
     { key: 'state', title: t('state'), value: (r) => known(r.state) },
     { key: 'ends', title: t('ends'), value: (r) => r.ends, cell: (r) => moment(r.ends, l) },
-    { key: 'issuer', title: t('certIssuer'), value: (r) => r.chain[0]?.issuer ?? t('selfSigned') },
+    { key: 'issuer', title: t('certIssuer'), value: (r) => r.chain?.[0]?.issuer ?? t('selfSigned') },
     { key: 'key', title: t('keyLocation'), value: (r) => r.key || unknown },
   ]
-  const chain = data.roots.flatMap((r) => r.chain.map((c, i) => ({ ...c, root: r.id, id: `${r.id}/${i}` })))
+  const chain = data.roots.flatMap((r) => (r.chain ?? []).map((c, i) => ({ ...c, root: r.id, id: `${r.id}/${i}` })))
   const certificates: Shown<Certificate & { root: string; id: string }>[] = [
     { key: 'root', title: t('root'), value: (c) => c.id, cell: (c) => <code>{c.root}</code> },
     { key: 'subject', title: t('certSubject'), value: (c) => c.subject },
