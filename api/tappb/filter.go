@@ -1,18 +1,27 @@
 package tappb
 
 import (
+	"cmp"
 	"fmt"
 	"strconv"
 	"strings"
+	"time"
 )
 
 // DefaultMost is how many requests per second a tap reports unless the user sets a limit.
 const DefaultMost = 100
 
 // ParseFilter returns the filter for the values of the flags of `isthmus tap` that have these names.
-func ParseFilter(from, to, path, method, status string) (*Filter, error) {
+func ParseFilter(from, to, path, method, status, duration string) (*Filter, error) {
 	least, most, err := statuses(status)
-	return &Filter{From: ParseSubject(from, ""), To: ParseSubject(to, ""), Path: path, Method: method, LeastStatus: least, MostStatus: most}, err
+	long, invalid := time.ParseDuration(cmp.Or(duration, "0"))
+	if invalid != nil || long < 0 {
+		err = fmt.Errorf("--min %q is not a duration such as 500ms", duration)
+	}
+	return &Filter{
+		From: ParseSubject(from, ""), To: ParseSubject(to, ""), Path: path, Method: method, LeastStatus: least, MostStatus: most,
+		LeastMicroseconds: uint64(long.Microseconds()),
+	}, err
 }
 
 // ParseSubject reads NAME or NAME.NAMESPACE; the latter where no namespace is given. A whole host is a name.

@@ -154,10 +154,12 @@ type Filter struct {
 	Query bool `protobuf:"varint,8,opt,name=query,proto3" json:"query,omitempty"`
 	// of_cluster holds for calls that workloads of this cluster made or received, and those of a workload in one of the namespaces, in the
 	// cluster that is asked.
-	OfCluster     string   `protobuf:"bytes,9,opt,name=of_cluster,json=ofCluster,proto3" json:"of_cluster,omitempty"`
-	Namespaces    []string `protobuf:"bytes,10,rep,name=namespaces,proto3" json:"namespaces,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	OfCluster  string   `protobuf:"bytes,9,opt,name=of_cluster,json=ofCluster,proto3" json:"of_cluster,omitempty"`
+	Namespaces []string `protobuf:"bytes,10,rep,name=namespaces,proto3" json:"namespaces,omitempty"`
+	// least_microseconds is the minimum duration.
+	LeastMicroseconds uint64 `protobuf:"varint,11,opt,name=least_microseconds,json=leastMicroseconds,proto3" json:"least_microseconds,omitempty"`
+	unknownFields     protoimpl.UnknownFields
+	sizeCache         protoimpl.SizeCache
 }
 
 func (x *Filter) Reset() {
@@ -260,11 +262,19 @@ func (x *Filter) GetNamespaces() []string {
 	return nil
 }
 
+func (x *Filter) GetLeastMicroseconds() uint64 {
+	if x != nil {
+		return x.LeastMicroseconds
+	}
+	return 0
+}
+
 // Subject is a workload, an application or a service.
 type Subject struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Name          string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
 	Namespace     string                 `protobuf:"bytes,2,opt,name=namespace,proto3" json:"namespace,omitempty"`
+	Cluster       string                 `protobuf:"bytes,3,opt,name=cluster,proto3" json:"cluster,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -309,6 +319,13 @@ func (x *Subject) GetName() string {
 func (x *Subject) GetNamespace() string {
 	if x != nil {
 		return x.Namespace
+	}
+	return ""
+}
+
+func (x *Subject) GetCluster() string {
+	if x != nil {
+		return x.Cluster
 	}
 	return ""
 }
@@ -639,7 +656,7 @@ const file_api_tappb_tap_proto_rawDesc = "" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\x12.\n" +
 	"\x06filter\x18\x02 \x01(\v2\x16.isthmus.tap.v1.FilterR\x06filter\x12\x14\n" +
 	"\x05share\x18\x03 \x01(\rR\x05share\x12\x12\n" +
-	"\x04most\x18\x04 \x01(\rR\x04most\"\xd4\x02\n" +
+	"\x04most\x18\x04 \x01(\rR\x04most\"\x83\x03\n" +
 	"\x06Filter\x12/\n" +
 	"\x06either\x18\x01 \x01(\v2\x17.isthmus.tap.v1.SubjectR\x06either\x12+\n" +
 	"\x04from\x18\x02 \x01(\v2\x17.isthmus.tap.v1.SubjectR\x04from\x12'\n" +
@@ -655,10 +672,12 @@ const file_api_tappb_tap_proto_rawDesc = "" +
 	"\n" +
 	"namespaces\x18\n" +
 	" \x03(\tR\n" +
-	"namespaces\";\n" +
+	"namespaces\x12-\n" +
+	"\x12least_microseconds\x18\v \x01(\x04R\x11leastMicroseconds\"U\n" +
 	"\aSubject\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x1c\n" +
-	"\tnamespace\x18\x02 \x01(\tR\tnamespace\"r\n" +
+	"\tnamespace\x18\x02 \x01(\tR\tnamespace\x12\x18\n" +
+	"\acluster\x18\x03 \x01(\tR\acluster\"r\n" +
 	"\x04Told\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\x12*\n" +
 	"\x05calls\x18\x02 \x03(\v2\x14.isthmus.tap.v1.CallR\x05calls\x12\x18\n" +

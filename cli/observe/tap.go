@@ -43,9 +43,9 @@ type tapDoc struct {
 
 // tapFlags say which calls to show.
 type tapFlags struct {
-	from, to, path, method, status string
-	query                          bool
-	most, count                    int
+	from, to, path, method, status, least string
+	query                                 bool
+	most, count                           int
 }
 
 func newTap(g *command.Globals) *cobra.Command {
@@ -84,6 +84,7 @@ Above --max-rps, the command shows a sample. It never shows headers.`,
 	f.StringVar(&flags.path, "path", "", "show only requests with this path prefix")
 	f.StringVar(&flags.method, "method", "", "show only requests with this HTTP method")
 	f.StringVar(&flags.status, "status", "", "show only requests with this status: 404, 5xx or '>=400'")
+	f.StringVar(&flags.least, "min", "", "show only requests that took at least this long, such as 500ms")
 	f.BoolVar(&flags.query, "query", false, "include query strings")
 	f.IntVar(&flags.most, "max-rps", tappb.DefaultMost, "maximum requests per second to show, across all proxies")
 	f.IntVar(&flags.count, "count", 0, "exit after this many requests; 0 means no limit")
@@ -97,7 +98,7 @@ func (f *tapFlags) request(namespace string, args []string) (*adminpb.TapRequest
 	if f.count < 0 {
 		return nil, exit.Usagef("--count %d is negative", f.count)
 	}
-	filter, err := tappb.ParseFilter(f.from, f.to, f.path, f.method, f.status)
+	filter, err := tappb.ParseFilter(f.from, f.to, f.path, f.method, f.status, f.least)
 	filter.Query = f.query
 	if len(args) > 0 {
 		filter.Either = tappb.ParseSubject(withoutKind(args), namespace)

@@ -25,6 +25,8 @@ func TestTapRequest(t *testing.T) {
 		{"errors", tapFlags{most: 1, status: "5xx"}, "", nil, &tappb.Filter{LeastStatus: 500, MostStatus: 599}},
 		{"from a status on", tapFlags{most: 1, status: ">=400"}, "", nil, &tappb.Filter{LeastStatus: 400}},
 		{"one status", tapFlags{most: 1, status: "404"}, "", nil, &tappb.Filter{LeastStatus: 404, MostStatus: 404}},
+		{"a duration", tapFlags{most: 1, least: "1.5ms"}, "", nil, &tappb.Filter{LeastMicroseconds: 1500}},
+		{"no duration", tapFlags{most: 1, least: "500"}, "", nil, nil},
 		{"no status", tapFlags{most: 1, status: "bad"}, "", nil, nil},
 		{"no class of them", tapFlags{most: 1, status: "9xx"}, "", nil, nil},
 		{"no rate", tapFlags{}, "", nil, nil},

@@ -29,6 +29,7 @@ func Matches(f *tappb.Filter, e *Entry) bool {
 		f.GetFrom() != nil && !from(f.GetFrom()), f.GetTo() != nil && !to(f.GetTo()),
 		!strings.HasPrefix(e.Path, f.GetPath()), f.GetMethod() != "" && !strings.EqualFold(f.GetMethod(), e.Method),
 		code < f.GetLeastStatus(), f.GetMostStatus() > 0 && code > f.GetMostStatus(),
+		uint64(e.Duration.Microseconds()) < f.GetLeastMicroseconds(),
 		of != "" && e.Source.Cluster != of && e.Destination.Cluster != of && !slices.Contains(f.GetNamespaces(), here.Namespace):
 		return false
 	}

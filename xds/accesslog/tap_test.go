@@ -3,6 +3,7 @@ package accesslog
 import (
 	"strings"
 	"testing"
+	"time"
 
 	"isthmus.dev/isthmus/api/tappb"
 	"isthmus.dev/isthmus/mesh"
@@ -17,6 +18,8 @@ func TestMatches(t *testing.T) {
 	within.Reporter, within.Destination.Cluster = traffic.Destination, "east"
 	served.Reporter = traffic.Destination
 	connection.Protocol, connection.Path, connection.Method, connection.Code = mesh.TCP, "", "", 0
+	slow := call
+	slow.Duration = time.Second
 	named := func(name, namespace string) *tappb.Subject { return &tappb.Subject{Name: name, Namespace: namespace} }
 	for _, test := range []struct {
 		why    string
@@ -32,6 +35,8 @@ func TestMatches(t *testing.T) {
 		{"by namespace", &tappb.Filter{Either: named("", "prod")}, call, false},
 		{"the caller is not called", &tappb.Filter{To: named("web", "")}, call, false},
 		{"from and to", &tappb.Filter{From: named("web", "shop"), To: named("reviews-v2", "shop")}, call, true},
+		{"slow enough", &tappb.Filter{LeastMicroseconds: 500_000}, slow, true},
+		{"too fast", &tappb.Filter{LeastMicroseconds: 500_000}, call, false},
 		{"path", &tappb.Filter{Path: "/a/"}, call, true},
 		{"another path", &tappb.Filter{Path: "/b"}, call, false},
 		{"method", &tappb.Filter{Method: "post"}, call, false},
