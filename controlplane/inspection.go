@@ -16,8 +16,13 @@ func newInspection(local *observability.Cluster, core *federation.Core, settings
 		Snapshot: local.State.Snapshot, Plan: local.Proxies.XDS.Plan, Window: local.Telemetry.Metrics.Window,
 		Proxies: local.Proxies.Proxies, Get: settings.Objects.Get, Ask: core.AskClients, Started: time.Now(),
 		History: local.Telemetry.Queries().History,
-		Changes: history.ChangeCollector{ChangeReporter: newReporter(local, ""), Ask: core.AskChanges}.Collect,
+		Changes: newCollector(local, core).Collect,
 	}
+}
+
+// newCollector builds the part that asks other members for their changes.
+func newCollector(local *observability.Cluster, core *federation.Core) history.ChangeCollector {
+	return history.ChangeCollector{ChangeReporter: newReporter(local, ""), Ask: core.AskChanges}
 }
 
 // newReporter builds the part that reports a service's changes in this cluster.

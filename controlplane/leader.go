@@ -120,6 +120,7 @@ func (l *leader) parts() []platform.Part {
 		l.localGateway(l.enrollment),
 		run(func(ctx context.Context) error { return l.port.Run(ctx, l.api.Serve, l.metrics.Serve) }),
 		run(func(ctx context.Context) error { return l.local.RecordEvents(ctx, l.core, l.events) }),
+		run(func(ctx context.Context) error { return newCollector(l.local, l.core).Follow(ctx, l.events) }),
 		run(func(ctx context.Context) error { return observability.LogEvents(ctx, l.events, l.Log) }),
 	)
 }

@@ -42,6 +42,7 @@ func (l *leader) stores() admin.Telemetry {
 		Tap:       l.local.Telemetry.MeshTap(l.core),
 		Past:      &l.local.History,
 		Events:    l.events,
+		Changes:   newCollector(l.local, l.core).Members,
 		Observers: l.metrics.Observers(),
 	}
 }

@@ -13,13 +13,16 @@ import (
 
 const (
 	changesTimeout  = 2 * time.Second
-	maxChangesBytes = 32 << 10
+	maxChangesBytes = 256 << 10
 )
 
 // AskChanges asks members what changed about a service. The result omits the members that do not respond in time, and
-// those of release 0.4.0 or earlier.
+// those of release 0.4.0 or earlier. A request without a name is not sent in a large federation, where it would open every stream.
 func (c *Core) AskChanges(ctx context.Context, names []mesh.ClusterName,
 	r *adminrpc.ChangesRequest) map[mesh.ClusterName]*adminrpc.ChangeReport {
+	if r.GetName() == "" && !c.members.FullMesh() {
+		return nil
+	}
 	return members.Ask(ctx, c.members, names, changesTimeout,
 		func(ctx context.Context, conn grpc.ClientConnInterface) (*adminrpc.ChangeReport, error) {
 			return adminrpc.NewChangesClient(conn).ReportChanges(ctx, r, grpc.MaxCallRecvMsgSize(maxChangesBytes))

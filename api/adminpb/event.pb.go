@@ -31,7 +31,8 @@ type EventsRequest struct {
 	Namespace string                 `protobuf:"bytes,3,opt,name=namespace,proto3" json:"namespace,omitempty"`
 	Name      string                 `protobuf:"bytes,4,opt,name=name,proto3" json:"name,omitempty"`
 	// Go on with what happens from now on, until the call ends.
-	Watch         bool `protobuf:"varint,5,opt,name=watch,proto3" json:"watch,omitempty"`
+	Watch         bool  `protobuf:"varint,5,opt,name=watch,proto3" json:"watch,omitempty"`
+	AtUnixMs      int64 `protobuf:"varint,50,opt,name=at_unix_ms,json=atUnixMs,proto3" json:"at_unix_ms,omitempty"` // omit later events; since_ms counts back from it. 0: now
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -101,7 +102,14 @@ func (x *EventsRequest) GetWatch() bool {
 	return false
 }
 
-// Event is something that has happened, once or several times. In a watch it comes each time, with the count of then.
+func (x *EventsRequest) GetAtUnixMs() int64 {
+	if x != nil {
+		return x.AtUnixMs
+	}
+	return 0
+}
+
+// Event is one occurrence. Count numbers the occurrences with the same cluster, object and reason.
 type Event struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Id            uint64                 `protobuf:"varint,1,opt,name=id,proto3" json:"id,omitempty"`
@@ -111,8 +119,9 @@ type Event struct {
 	Message       string                 `protobuf:"bytes,5,opt,name=message,proto3" json:"message,omitempty"`
 	Cluster       string                 `protobuf:"bytes,6,opt,name=cluster,proto3" json:"cluster,omitempty"` // where it happened; empty while that is in no federation
 	Count         uint64                 `protobuf:"varint,7,opt,name=count,proto3" json:"count,omitempty"`
-	FirstUnixMs   int64                  `protobuf:"varint,8,opt,name=first_unix_ms,json=firstUnixMs,proto3" json:"first_unix_ms,omitempty"`
-	LastUnixMs    int64                  `protobuf:"varint,9,opt,name=last_unix_ms,json=lastUnixMs,proto3" json:"last_unix_ms,omitempty"`
+	FirstUnixMs   int64                  `protobuf:"varint,8,opt,name=first_unix_ms,json=firstUnixMs,proto3" json:"first_unix_ms,omitempty"` // of the first occurrence
+	LastUnixMs    int64                  `protobuf:"varint,9,opt,name=last_unix_ms,json=lastUnixMs,proto3" json:"last_unix_ms,omitempty"`    // of this occurrence
+	GatewayUp     bool                   `protobuf:"varint,10,opt,name=gateway_up,json=gatewayUp,proto3" json:"gateway_up,omitempty"`        // for Lost: only the control plane is unreachable
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -210,17 +219,26 @@ func (x *Event) GetLastUnixMs() int64 {
 	return 0
 }
 
+func (x *Event) GetGatewayUp() bool {
+	if x != nil {
+		return x.GatewayUp
+	}
+	return false
+}
+
 var File_api_adminpb_event_proto protoreflect.FileDescriptor
 
 const file_api_adminpb_event_proto_rawDesc = "" +
 	"\n" +
-	"\x17api/adminpb/event.proto\x12\x10isthmus.admin.v1\"\x86\x01\n" +
+	"\x17api/adminpb/event.proto\x12\x10isthmus.admin.v1\"\xa4\x01\n" +
 	"\rEventsRequest\x12\x19\n" +
 	"\bsince_ms\x18\x01 \x01(\x03R\asinceMs\x12\x12\n" +
 	"\x04type\x18\x02 \x01(\tR\x04type\x12\x1c\n" +
 	"\tnamespace\x18\x03 \x01(\tR\tnamespace\x12\x12\n" +
 	"\x04name\x18\x04 \x01(\tR\x04name\x12\x14\n" +
-	"\x05watch\x18\x05 \x01(\bR\x05watch\"\xeb\x01\n" +
+	"\x05watch\x18\x05 \x01(\bR\x05watch\x12\x1c\n" +
+	"\n" +
+	"at_unix_ms\x182 \x01(\x03R\batUnixMs\"\x8a\x02\n" +
 	"\x05Event\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\x12\x12\n" +
 	"\x04type\x18\x02 \x01(\tR\x04type\x12\x16\n" +
@@ -231,7 +249,10 @@ const file_api_adminpb_event_proto_rawDesc = "" +
 	"\x05count\x18\a \x01(\x04R\x05count\x12\"\n" +
 	"\rfirst_unix_ms\x18\b \x01(\x03R\vfirstUnixMs\x12 \n" +
 	"\flast_unix_ms\x18\t \x01(\x03R\n" +
-	"lastUnixMsB!Z\x1fisthmus.dev/isthmus/api/adminpbb\x06proto3"
+	"lastUnixMs\x12\x1d\n" +
+	"\n" +
+	"gateway_up\x18\n" +
+	" \x01(\bR\tgatewayUpB!Z\x1fisthmus.dev/isthmus/api/adminpbb\x06proto3"
 
 var (
 	file_api_adminpb_event_proto_rawDescOnce sync.Once

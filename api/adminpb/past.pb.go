@@ -193,7 +193,8 @@ func (x *CompareRequest) GetToUnixMs() int64 {
 type CompareResponse struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Differences   []*Difference          `protobuf:"bytes,1,rep,name=differences,proto3" json:"differences,omitempty"`
-	Rest          uint32                 `protobuf:"varint,2,opt,name=rest,proto3" json:"rest,omitempty"` // differences that are left out, for there are too many
+	Rest          uint32                 `protobuf:"varint,2,opt,name=rest,proto3" json:"rest,omitempty"`      // differences that are left out, for there are too many
+	Missing       []string               `protobuf:"bytes,3,rep,name=missing,proto3" json:"missing,omitempty"` // other members whose configuration changes are unknown for all or part of the period
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -242,12 +243,19 @@ func (x *CompareResponse) GetRest() uint32 {
 	return 0
 }
 
+func (x *CompareResponse) GetMissing() []string {
+	if x != nil {
+		return x.Missing
+	}
+	return nil
+}
+
 // Difference is one thing that is another than it was.
 type Difference struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Kind          string                 `protobuf:"bytes,1,opt,name=kind,proto3" json:"kind,omitempty"`       // Cluster, Endpoints, Finding, Federation, Proxy, Root, Service, or the kind of an object
 	Name          string                 `protobuf:"bytes,2,opt,name=name,proto3" json:"name,omitempty"`       // "NAMESPACE/NAME", or "NAME"
-	Cluster       string                 `protobuf:"bytes,3,opt,name=cluster,proto3" json:"cluster,omitempty"` // of endpoints: where; empty: it is about no cluster, or the one in name
+	Cluster       string                 `protobuf:"bytes,3,opt,name=cluster,proto3" json:"cluster,omitempty"` // of endpoints, or of another member's object; otherwise empty
 	Before        string                 `protobuf:"bytes,4,opt,name=before,proto3" json:"before,omitempty"`   // empty: there was none
 	After         string                 `protobuf:"bytes,5,opt,name=after,proto3" json:"after,omitempty"`     // empty: there is none any more
 	unknownFields protoimpl.UnknownFields
@@ -336,10 +344,11 @@ const file_api_adminpb_past_proto_rawDesc = "" +
 	"\ffrom_unix_ms\x18\x01 \x01(\x03R\n" +
 	"fromUnixMs\x12\x1c\n" +
 	"\n" +
-	"to_unix_ms\x18\x02 \x01(\x03R\btoUnixMs\"e\n" +
+	"to_unix_ms\x18\x02 \x01(\x03R\btoUnixMs\"\x7f\n" +
 	"\x0fCompareResponse\x12>\n" +
 	"\vdifferences\x18\x01 \x03(\v2\x1c.isthmus.admin.v1.DifferenceR\vdifferences\x12\x12\n" +
-	"\x04rest\x18\x02 \x01(\rR\x04rest\"|\n" +
+	"\x04rest\x18\x02 \x01(\rR\x04rest\x12\x18\n" +
+	"\amissing\x18\x03 \x03(\tR\amissing\"|\n" +
 	"\n" +
 	"Difference\x12\x12\n" +
 	"\x04kind\x18\x01 \x01(\tR\x04kind\x12\x12\n" +

@@ -93,12 +93,14 @@ func (x *QueryRequest) GetStepMs() int64 {
 }
 
 type QueryResponse struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	StartUnixMs   int64                  `protobuf:"varint,1,opt,name=start_unix_ms,json=startUnixMs,proto3" json:"start_unix_ms,omitempty"` // of the first value
-	StepMs        int64                  `protobuf:"varint,2,opt,name=step_ms,json=stepMs,proto3" json:"step_ms,omitempty"`                  // 0: there is one value
-	Series        []*QuerySeries         `protobuf:"bytes,3,rep,name=series,proto3" json:"series,omitempty"`
-	Rest          uint32                 `protobuf:"varint,4,opt,name=rest,proto3" json:"rest,omitempty"` // series that are left out because there are very many
-	Warnings      []string               `protobuf:"bytes,5,rep,name=warnings,proto3" json:"warnings,omitempty"`
+	state       protoimpl.MessageState `protogen:"open.v1"`
+	StartUnixMs int64                  `protobuf:"varint,1,opt,name=start_unix_ms,json=startUnixMs,proto3" json:"start_unix_ms,omitempty"` // of the first value
+	StepMs      int64                  `protobuf:"varint,2,opt,name=step_ms,json=stepMs,proto3" json:"step_ms,omitempty"`                  // 0: there is one value
+	Series      []*QuerySeries         `protobuf:"bytes,3,rep,name=series,proto3" json:"series,omitempty"`
+	Rest        uint32                 `protobuf:"varint,4,opt,name=rest,proto3" json:"rest,omitempty"` // series that are left out because there are very many
+	Warnings    []string               `protobuf:"bytes,5,rep,name=warnings,proto3" json:"warnings,omitempty"`
+	// The time of the last value, which may be less than a step after the one before it. The others are at multiples of the step.
+	EndUnixMs     int64 `protobuf:"varint,6,opt,name=end_unix_ms,json=endUnixMs,proto3" json:"end_unix_ms,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -166,6 +168,13 @@ func (x *QueryResponse) GetWarnings() []string {
 		return x.Warnings
 	}
 	return nil
+}
+
+func (x *QueryResponse) GetEndUnixMs() int64 {
+	if x != nil {
+		return x.EndUnixMs
+	}
+	return 0
 }
 
 type QuerySeries struct {
@@ -372,13 +381,14 @@ const file_api_adminpb_query_proto_rawDesc = "" +
 	"expression\x12\x1e\n" +
 	"\vend_unix_ms\x18\x02 \x01(\x03R\tendUnixMs\x12\x17\n" +
 	"\aspan_ms\x18\x03 \x01(\x03R\x06spanMs\x12\x17\n" +
-	"\astep_ms\x18\x04 \x01(\x03R\x06stepMs\"\xb3\x01\n" +
+	"\astep_ms\x18\x04 \x01(\x03R\x06stepMs\"\xd3\x01\n" +
 	"\rQueryResponse\x12\"\n" +
 	"\rstart_unix_ms\x18\x01 \x01(\x03R\vstartUnixMs\x12\x17\n" +
 	"\astep_ms\x18\x02 \x01(\x03R\x06stepMs\x125\n" +
 	"\x06series\x18\x03 \x03(\v2\x1d.isthmus.admin.v1.QuerySeriesR\x06series\x12\x12\n" +
 	"\x04rest\x18\x04 \x01(\rR\x04rest\x12\x1a\n" +
-	"\bwarnings\x18\x05 \x03(\tR\bwarnings\"\xa3\x01\n" +
+	"\bwarnings\x18\x05 \x03(\tR\bwarnings\x12\x1e\n" +
+	"\vend_unix_ms\x18\x06 \x01(\x03R\tendUnixMs\"\xa3\x01\n" +
 	"\vQuerySeries\x12A\n" +
 	"\x06labels\x18\x01 \x03(\v2).isthmus.admin.v1.QuerySeries.LabelsEntryR\x06labels\x12\x16\n" +
 	"\x06values\x18\x02 \x03(\x01R\x06values\x1a9\n" +

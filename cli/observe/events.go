@@ -14,7 +14,7 @@ import (
 	"isthmus.dev/isthmus/internal/terminal"
 )
 
-// happenedDoc is something that has happened, once or several times.
+// happenedDoc is one occurrence of an event.
 type happenedDoc struct {
 	ID        uint64    `json:"id"`
 	Type      string    `json:"type"` // Normal, Warning
@@ -35,8 +35,8 @@ func newEvents(g *command.Globals) *cobra.Command {
 		Short: "List recent events in the mesh",
 		Long: `Lists the mesh's events, oldest first. NAME selects the events of one object.
 
-An event that repeats is listed once, with a count and the time of its latest occurrence. The
-control plane keeps up to 2,000 events in memory and loses them on restart.`,
+Each occurrence has its own line, and COUNT numbers the repetitions of an event. The control
+plane keeps up to 2,000 events in memory and loses them on restart.`,
 		Example: `  isthmus --context east events --since 10m --type Warning
   isthmus --context east events reviews -n shop -w`,
 		Args: cobra.MaximumNArgs(1),
@@ -70,7 +70,7 @@ control plane keeps up to 2,000 events in memory and loses them on restart.`,
 	c.Flags().DurationVar(&since, "since", 0, "show only events newer than this duration")
 	c.Flags().StringVar(&request.Type, "type", "", "show only events of this type: Normal or Warning")
 	command.Must(c.RegisterFlagCompletionFunc("type", cobra.FixedCompletions([]string{"Normal", "Warning"}, cobra.ShellCompDirectiveNoFileComp)))
-	return c
+	return g.Dated(c)
 }
 
 // readEvents calls take for each event until there is no more.

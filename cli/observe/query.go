@@ -1,6 +1,7 @@
 package observe
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"maps"
@@ -13,6 +14,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"isthmus.dev/isthmus/api/adminpb"
+	"isthmus.dev/isthmus/api/rpc/adminrpc"
 	"isthmus.dev/isthmus/cli/command"
 	"isthmus.dev/isthmus/internal/exit"
 	"isthmus.dev/isthmus/internal/terminal"
@@ -66,11 +68,11 @@ metrics.`,
 	}
 	c.Flags().DurationVar(&since, "since", 0, "run a range query from this long ago; 0 runs an instant query")
 	c.Flags().DurationVar(&step, "step", 0, "interval between samples; 0 gives about 240 samples")
-	return c
+	return g.Dated(c)
 }
 
 func listMetrics(ctx context.Context, p *terminal.Printer, cp command.Client) error {
-	r, err := cp.Mesh.ListMetrics(ctx, &adminpb.ListMetricsRequest{})
+	r, err := cp.Mesh.ListMetrics(ctx, &adminpb.ListMetricsRequest{}, adminrpc.Undated{})
 	if err != nil {
 		return err
 	}
@@ -105,7 +107,8 @@ func printSeries(p *terminal.Printer, r *adminpb.QueryResponse) error {
 			if math.IsNaN(v) {
 				continue
 			}
-			sample := sampleDoc{Time: time.UnixMilli(r.GetStartUnixMs() + int64(i)*r.GetStepMs()).UTC()}
+			at := min(r.GetStartUnixMs()+int64(i)*r.GetStepMs(), cmp.Or(r.GetEndUnixMs(), math.MaxInt64))
+			sample := sampleDoc{Time: time.UnixMilli(at).UTC()}
 			if !math.IsInf(v, 0) {
 				sample.Value = &v
 			}
@@ -127,7 +130,10 @@ func printSeries(p *terminal.Printer, r *adminpb.QueryResponse) error {
 	}})
 }
 
-func number(v float64) terminal.Cell { return terminal.Cell{Text: strconv.FormatFloat(v, 'g', 6, 64)} }
+// number prints six digits, or all of those before the decimal point.
+func number(v float64) terminal.Cell {
+	return terminal.Cell{Text: strconv.FormatFloat(v, 'g', min(17, max(6, len(fmt.Sprintf("%.0f", math.Abs(v))))), 64)}
+}
 
 // seriesName writes labels as PromQL does.
 func seriesName(labels map[string]string) string {

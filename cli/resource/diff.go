@@ -3,6 +3,7 @@ package resource
 import (
 	"context"
 	"fmt"
+	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -22,7 +23,7 @@ const usualSpan = 10 * time.Minute
 type differenceDoc struct {
 	Kind    string  `json:"kind"` // Cluster, Endpoints, Finding, Federation, Proxy, Root, Service, or that of an object
 	Name    string  `json:"name"`
-	Cluster *string `json:"cluster"` // of endpoints: where
+	Cluster *string `json:"cluster"` // of endpoints, or of another member's object
 	Before  *string `json:"before"`  // null: there was none
 	After   *string `json:"after"`   // null: there is none any more
 }
@@ -31,6 +32,8 @@ type differenceDoc struct {
 type differencesDoc struct {
 	terminal.List[differenceDoc]
 	Rest uint32 `json:"rest"` // that are left out, for there are too many
+	// Missing are the members whose routes and policies could not be compared for the whole period.
+	Missing []string `json:"missing,omitempty"`
 }
 
 func newDiff(g *command.Globals) *cobra.Command {
@@ -39,7 +42,7 @@ func newDiff(g *command.Globals) *cobra.Command {
 		Use:   "diff",
 		Short: "Compare the mesh's state at two times in the past hour",
 		Long: `Compares cluster membership, root CAs, services and their healthy endpoints, configuration, findings
-and proxies at two times.
+and proxies at two times. Other members' routes and policies are included if an ObserverGrant covers them.
 
 The control plane keeps one hour of history in memory, at one-second resolution, and loses it on
 restart. Only 'isthmus events' shows a change that was reverted in between. The exit code is 2 if
@@ -92,12 +95,15 @@ func printDifferences(p *terminal.Printer, r *adminpb.CompareResponse) error {
 		docs = append(docs, differenceDoc{d.GetKind(), d.GetName(), terminal.Optional(d.GetCluster()), terminal.Optional(d.GetBefore()), terminal.Optional(d.GetAfter())})
 		names = append(names, d.GetKind()+" "+d.GetName())
 	}
-	return p.Print(terminal.View{Doc: differencesDoc{terminal.NewList("DifferenceList", docs), r.GetRest()}, Names: names, Text: func(p *terminal.Printer) {
+	return p.Print(terminal.View{Doc: differencesDoc{terminal.NewList("DifferenceList", docs), r.GetRest(), r.GetMissing()}, Names: names, Text: func(p *terminal.Printer) {
 		grid := terminal.NewGrid("KIND", "NAME", "CLUSTER", "BEFORE", "AFTER")
 		for _, d := range docs {
 			grid.Cells(terminal.Cell{Text: d.Kind}, terminal.Cell{Text: d.Name}, terminal.Cell{Text: terminal.OrNone(d.Cluster, "%s")}, terminal.Cell{Text: terminal.OrNone(d.Before, "%s")}, terminal.Cell{Text: terminal.OrNone(d.After, "%s")})
 		}
 		grid.Print(p, "no differences")
+		if missing := r.GetMissing(); len(missing) > 0 {
+			p.Progressf("routes and policies are not fully compared for %s", terminal.Clean(strings.Join(missing, ", ")))
+		}
 		if r.GetRest() > 0 {
 			p.Progressf("%s", fmt.Sprintf("%d more not shown", r.GetRest()))
 		}

@@ -10,12 +10,15 @@ import (
 	"time"
 
 	"isthmus.dev/isthmus/api/adminpb"
+	"isthmus.dev/isthmus/api/rpc/adminrpc"
 	"isthmus.dev/isthmus/config"
 	"isthmus.dev/isthmus/controlplane/analyze"
+	"isthmus.dev/isthmus/controlplane/telemetry/event"
 	"isthmus.dev/isthmus/controlplane/telemetry/history"
 	"isthmus.dev/isthmus/controlplane/world"
 	"isthmus.dev/isthmus/internal/immutable"
 	"isthmus.dev/isthmus/mesh"
+	"isthmus.dev/isthmus/mesh/health"
 )
 
 // Kinds of differences, beside those of objects, in their order.
@@ -38,7 +41,7 @@ type about int64
 func (a about) GetAtUnixMs() int64 { return cmp.Or(int64(a), time.Now().UnixMilli()) }
 
 // Compare tells what is different at one time from how it was at another.
-func (s *meshServer) Compare(_ context.Context, r *adminpb.CompareRequest) (*adminpb.CompareResponse, error) {
+func (s *meshServer) Compare(ctx context.Context, r *adminpb.CompareRequest) (*adminpb.CompareResponse, error) {
 	var known [2]*standing
 	for i, at := range []int64{r.GetFromUnixMs(), r.GetToUnixMs()} {
 		m, err := s.config.moment(about(at))
@@ -49,9 +52,48 @@ func (s *meshServer) Compare(_ context.Context, r *adminpb.CompareRequest) (*adm
 			return nil, err
 		}
 	}
-	out := compare(known[0], known[1])
+	remote, missing := s.remoteDifferences(ctx, r)
+	out := append(compare(known[0], known[1]), remote...)
 	rest := max(0, len(out)-maxDifferences)
-	return &adminpb.CompareResponse{Differences: out[:len(out)-rest], Rest: uint32(rest)}, nil
+	return &adminpb.CompareResponse{Differences: out[:len(out)-rest], Rest: uint32(rest), Missing: missing}, nil
+}
+
+// lateStart is how much of a period another member's history may lack, because control planes never start together.
+const lateStart = time.Minute
+
+// remoteDifferences returns the changes of other members' routes and policies, and the members that did not report all of theirs.
+func (s *meshServer) remoteDifferences(ctx context.Context, r *adminpb.CompareRequest) (out []*adminpb.Difference, missing []string) {
+	if s.config.Telemetry.Changes == nil {
+		return nil, nil
+	}
+	request := &adminrpc.ChangesRequest{FromUnixMs: r.GetFromUnixMs(), AtUnixMs: r.GetToUnixMs(), Net: true}
+	for _, member := range s.config.Telemetry.Changes(ctx, request) {
+		report := member.GetReport()
+		if report.GetUntilUnixMs() == 0 || report.GetSinceUnixMs() > r.GetFromUnixMs()+lateStart.Milliseconds() {
+			missing = append(missing, member.GetCluster())
+		}
+		for _, c := range report.GetChanges() {
+			d := &adminpb.Difference{Kind: c.GetKind(), Name: pathOf(c.GetNamespace(), cmp.Or(c.GetName(), history.MeshWide))}
+			d.Cluster = member.GetCluster()
+			d.Before, d.After = objectStates(c.GetAction() != adminrpc.ServiceChange_ADDED, c.GetAction() != adminrpc.ServiceChange_REMOVED,
+				c.GetBefore(), c.GetAfter())
+			out = append(out, d)
+		}
+	}
+	return out, missing
+}
+
+// objectStates describes an object before and after a change, given the summary of an update.
+func objectStates(existed, exists bool, before, after string) (string, string) {
+	switch {
+	case !existed:
+		return "", "applied"
+	case !exists:
+		return "applied", ""
+	case before == after:
+		return "applied", "applied anew"
+	}
+	return before, after
 }
 
 // standing is what was known at one time.
@@ -99,15 +141,11 @@ func compare(a, b *standing) []*adminpb.Difference {
 	for name := range immutable.Diff(a.snapshot.Objects, b.snapshot.Objects) {
 		was, is := a.snapshot.Objects.At(name) != nil, b.snapshot.Objects.At(name) != nil
 		object := thing{kind: name.Kind, name: pathOf(name.Namespace, name.Name)}
-		switch {
-		case name.Kind == config.KindWorkloadEntry || name.Kind == config.KindService && was != is: // told as endpoints, and as a service
-		case was && is:
-			before[object], after[object] = "applied", "applied anew"
-		case was:
-			before[object] = "applied"
-		default:
-			after[object] = "applied"
+		if name.Kind == config.KindWorkloadEntry || name.Kind == config.KindService && was != is { // told as endpoints, and as a service
+			continue
 		}
+		old, updated := event.Summarize(a.snapshot, b.snapshot, name, false)
+		before[object], after[object] = objectStates(was, is, old, updated)
 	}
 	all := maps.Clone(before)
 	maps.Copy(all, after)
@@ -134,7 +172,7 @@ func compare(a, b *standing) []*adminpb.Difference {
 func (a *standing) things(of map[mesh.ServiceName]bool) map[thing]string {
 	out := map[thing]string{}
 	for _, c := range a.clusters.GetClusters() {
-		out[thing{kind: kindCluster, name: c.GetName()}] = c.GetState()
+		out[thing{kind: kindCluster, name: c.GetName()}] = health.Condition(c.GetState(), c.GetGatewayUp())
 		if c.GetDrained() && c.GetState() == "ready" {
 			out[thing{kind: kindCluster, name: c.GetName()}] = "drained"
 		}

@@ -7,6 +7,17 @@ import (
 	"isthmus.dev/isthmus/controlplane/world"
 )
 
+func TestCompareDoesNotCallAStoppedControlPlaneDead(t *testing.T) {
+	snapshot := world.Folded{}.Apply().Snapshot()
+	with := func(c *adminpb.Cluster) *standing {
+		return &standing{snapshot: snapshot, clusters: &adminpb.ListClustersResponse{Clusters: []*adminpb.Cluster{c}}}
+	}
+	got := compare(with(&adminpb.Cluster{Name: "west", State: "ready"}), with(&adminpb.Cluster{Name: "west", State: "left", GatewayUp: true}))
+	if len(got) != 1 || got[0].GetAfter() != "control plane unreachable" {
+		t.Errorf("got %v", got)
+	}
+}
+
 func TestCompareReportsADrain(t *testing.T) {
 	snapshot := world.Folded{}.Apply().Snapshot()
 	west := func(state string, drained bool) *standing {

@@ -83,6 +83,8 @@ type Telemetry struct {
 	// Past is what was known in the past hour.
 	Past   *history.History
 	Events *event.Ring
+	// Changes asks every other member for the changes of its routes and policies.
+	Changes func(context.Context, *adminrpc.ChangesRequest) []*adminrpc.ClusterChanges
 	// Observers are the programs elsewhere that may read telemetry.
 	Observers *observability.Observers
 }

@@ -1,7 +1,9 @@
 package admin
 
 import (
+	"cmp"
 	"math"
+	"slices"
 	"time"
 
 	"google.golang.org/grpc"
@@ -24,15 +26,18 @@ func (s *meshServer) Events(r *adminpb.EventsRequest, stream grpc.ServerStreamin
 	case r.GetType() != "" && r.GetType() != string(event.Normal) && r.GetType() != string(event.Warning):
 		return hint.Wrap(hint.Code(status.Errorf(codes.InvalidArgument, "unknown event type %q", r.GetType()), "usage"), "use Normal or Warning")
 	}
-	from := int64(math.MinInt64)
+	from, until := int64(math.MinInt64), cmp.Or(r.GetAtUnixMs(), math.MaxInt64)
 	if r.GetSinceMs() > 0 {
-		from = time.Now().UnixMilli() - r.GetSinceMs()
+		from = min(until, time.Now().UnixMilli()) - r.GetSinceMs()
 	}
 	last := uint64(0)
 	for range ring.Watch(stream.Context()) {
-		for _, e := range ring.After(last) {
-			last = e.ID
-			if e.Last.UnixMilli() < from || !asked(r, &e) {
+		fresh := ring.After(last)
+		// Other clusters' changes are recorded a few seconds after their time.
+		slices.SortStableFunc(fresh, func(a, b event.Event) int { return a.Last.Compare(b.Last) })
+		for _, e := range fresh {
+			last = max(last, e.ID)
+			if at := e.Last.UnixMilli(); at < from || at > until || !asked(r, &e) {
 				continue
 			}
 			if err := stream.Send(newEvent(&e)); err != nil {
@@ -55,6 +60,6 @@ func asked(r *adminpb.EventsRequest, e *event.Event) bool {
 func newEvent(e *event.Event) *adminpb.Event {
 	return &adminpb.Event{
 		Id: e.ID, Type: string(e.Type), Reason: string(e.Reason), Object: e.About(), Message: e.Message, Cluster: string(e.Cluster),
-		Count: e.Count, FirstUnixMs: e.First.UnixMilli(), LastUnixMs: e.Last.UnixMilli(),
+		Count: e.Count, FirstUnixMs: e.First.UnixMilli(), LastUnixMs: e.Last.UnixMilli(), GatewayUp: e.GatewayUp,
 	}
 }

@@ -47,6 +47,8 @@ func TestEvents(t *testing.T) {
 		{"of a type", &adminpb.EventsRequest{Type: "Warning"}, []string{"Cluster west"}},
 		{"of a namespace", &adminpb.EventsRequest{Namespace: "hr"}, []string{"Service hr/payroll"}},
 		{"by name", &adminpb.EventsRequest{Name: "web"}, []string{"Service shop/web"}},
+		{"at an earlier time", &adminpb.EventsRequest{AtUnixMs: time.Now().Add(-55 * time.Minute).UnixMilli(), SinceMs: 600_000},
+			[]string{"Service shop/web", "Cluster west"}},
 		{"of the last minutes", &adminpb.EventsRequest{SinceMs: 600_000}, []string{"Service hr/payroll"}},
 	} {
 		var got []string

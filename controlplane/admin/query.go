@@ -53,10 +53,11 @@ func (s *meshServer) Query(ctx context.Context, r *adminpb.QueryRequest) (*admin
 		return nil, status.FromContextError(ctx.Err()).Err()
 	}
 	var result *promql.Result
+	start := end.Add(max(0, step-time.Millisecond)).Truncate(step).Add(-span)
 	if span == 0 {
 		result, err = s.config.Telemetry.Queries.Instant(ctx, now, r.GetExpression(), end)
 	} else {
-		result, err = s.config.Telemetry.Queries.Range(ctx, now, r.GetExpression(), end.Add(-span), end, step)
+		result, err = s.aligned(ctx, now, r.GetExpression(), start, end, step)
 	}
 	if err == nil {
 		err = result.Err
@@ -64,18 +65,37 @@ func (s *meshServer) Query(ctx context.Context, r *adminpb.QueryRequest) (*admin
 	if err != nil {
 		return nil, refusal(ctx, err)
 	}
-	out, err := answerOf(result.Value, end.Add(-span), int(span/max(1, step))+1, step)
+	out, err := answerOf(result.Value, start, int(span/max(1, step))+1, step)
 	if err != nil {
 		return nil, err
 	}
 	warnings, infos := result.Warnings.AsStrings(r.GetExpression(), mostWarnings, mostWarnings)
-	out.Warnings = slices.Concat(warnings, infos)
+	out.Warnings, out.EndUnixMs = slices.Concat(warnings, infos), end.UnixMilli()
 	return out, nil
 }
 
-// spanOf is the time that is asked about. It begins so that the last value is at its end; a step of 0 is of one value.
+// aligned evaluates an expression at each step from start, and at the end. Start is a multiple of the step, so a later query gives
+// the same values for the same times. The last value keeps the result current even if the step is hours long.
+func (s *meshServer) aligned(ctx context.Context, now time.Time, expression string, start, end time.Time,
+	step time.Duration) (*promql.Result, error) {
+	last, err := s.config.Telemetry.Queries.Range(ctx, now, expression, end, end, step)
+	if err != nil || last.Err != nil {
+		return last, err
+	}
+	result, err := s.config.Telemetry.Queries.Range(ctx, now, expression, start, end.Add(-time.Millisecond), step)
+	if err != nil || result.Err != nil {
+		return result, err
+	}
+	earlier, _ := result.Value.(promql.Matrix)
+	latest, _ := last.Value.(promql.Matrix)
+	result.Value = telemetry.Joined(earlier, latest)
+	result.Warnings.Merge(last.Warnings)
+	return result, nil
+}
+
+// spanOf is the time that is asked about. A step of 0 is of one value.
 func spanOf(r *adminpb.QueryRequest, now time.Time) (end time.Time, span, step time.Duration, err error) {
-	end, span, step = now, time.Duration(r.GetSpanMs())*time.Millisecond, time.Duration(r.GetStepMs())*time.Millisecond
+	end, span, step = now.Truncate(time.Millisecond), time.Duration(r.GetSpanMs())*time.Millisecond, time.Duration(r.GetStepMs())*time.Millisecond
 	if r.GetEndUnixMs() != 0 {
 		end = time.UnixMilli(r.GetEndUnixMs())
 	}
@@ -141,7 +161,7 @@ func answerOf(value any, start time.Time, points int, step time.Duration) (*admi
 		for _, one := range v {
 			values := slices.Repeat([]float64{math.NaN()}, points)
 			for _, p := range one.Floats {
-				if i := (p.T - out.GetStartUnixMs()) / step.Milliseconds(); i >= 0 && i < int64(points) {
+				if i := (p.T - out.GetStartUnixMs() + step.Milliseconds() - 1) / step.Milliseconds(); i >= 0 && i < int64(points) {
 					values[i] = p.F
 				}
 			}

@@ -4,7 +4,9 @@ import (
 	"context"
 	"fmt"
 	"log/slog"
+	"maps"
 	"math"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -34,6 +36,30 @@ func TestQuery(t *testing.T) {
 	values := r.GetSeries()[0].GetValues()
 	if !math.IsNaN(values[2]) || values[20] != 0 || values[13] < 1.5 || values[13] > 2.5 {
 		t.Errorf("got %v: want about 2 in the middle, 0 after, and nothing before", values)
+	}
+	var first map[int64]float64
+	for _, ago := range []time.Duration{17 * time.Second, 4321 * time.Millisecond, 0} {
+		end := now.Add(-ago).UnixMilli()
+		r, err := s.Query(t.Context(), &adminpb.QueryRequest{Expression: "sum(rate(istio_requests_total[1m]))", SpanMs: 3600_000, EndUnixMs: end})
+		if err != nil || r.GetEndUnixMs() != end {
+			t.Fatalf("%v ago: got %v, %v", ago, r, err)
+		}
+		burst := map[int64]float64{}
+		for i, v := range r.GetSeries()[0].GetValues() {
+			if v > 0 {
+				burst[r.GetStartUnixMs()+int64(i)*r.GetStepMs()] = v
+			}
+		}
+		if first == nil {
+			first = burst
+		}
+		if len(burst) == 0 || !maps.Equal(burst, first) {
+			t.Errorf("a finished burst has the values %v, and earlier had %v", burst, first)
+		}
+	}
+	current, err := s.Query(t.Context(), &adminpb.QueryRequest{Expression: "time()", SpanMs: 3600_000, StepMs: 3600_000, EndUnixMs: 9_000_000})
+	if err != nil || !slices.Equal(current.GetSeries()[0].GetValues(), []float64{7200, 9000}) {
+		t.Errorf("got %v, %v, want one value at a full hour and one at the end", current, err)
 	}
 	for _, test := range []struct {
 		request *adminpb.QueryRequest

@@ -99,8 +99,8 @@ func Missing(err error) error {
 	return fmt.Errorf("data older than the control plane's retention is missing: %w", err)
 }
 
-// joined puts what is older before what is newer.
-func joined(older, newer promql.Matrix) promql.Matrix {
+// Joined puts what is older before what is newer.
+func Joined(older, newer promql.Matrix) promql.Matrix {
 	places := map[string]int{}
 	for i, s := range older {
 		places[string(s.Metric.Bytes(nil))] = i

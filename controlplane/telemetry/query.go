@@ -91,7 +91,7 @@ func (q *Queries) Range(ctx context.Context, now time.Time, expression string, s
 	}
 	result.Warnings.Merge(warnings)
 	if newer, ok := result.Value.(promql.Matrix); ok && len(older) > 0 {
-		result.Value = joined(older, newer)
+		result.Value = Joined(older, newer)
 	}
 	return result, nil
 }

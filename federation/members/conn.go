@@ -51,6 +51,9 @@ func (s *Set) Connect(ctx context.Context, members ...mesh.ClusterName) {
 	}
 }
 
+// FullMesh reports whether streams to all members stay open.
+func (s *Set) FullMesh() bool { return s.config.Plan.Size() == 0 }
+
 // HoldAll opens streams to all members, for at least a minute. It does not wait.
 func (s *Set) HoldAll() { s.config.Plan.HoldAll() }
 

@@ -3,6 +3,7 @@ package adminrpc
 import (
 	"context"
 	"fmt"
+	"slices"
 	"time"
 
 	"google.golang.org/grpc"
@@ -19,8 +20,15 @@ import (
 // [ParseAsOf] reads what people say of a time, and [AsOf] has every question that can be asked about the past asked about that one. So the time is
 // said once, and not by each who asks.
 
-// field is that of the requests that can be asked about the past: when, in milliseconds since 1970; 0 is now.
-const field protoreflect.Name = "at_unix_ms"
+// timeFields name the time that a request is about, in milliseconds since 1970; 0 is now.
+var timeFields = []protoreflect.Name{"at_unix_ms", "end_unix_ms", "to_unix_ms"}
+
+// Undated is the option of a unary call whose result is valid for any time. [AsOf] passes such a call unchanged.
+type Undated struct{ grpc.EmptyCallOption }
+
+// ErrNoHistory rejects a request about the past for data that exists only for the present.
+var ErrNoHistory = hint.Wrap(hint.Code(status.Error(codes.FailedPrecondition, "this data has no history"), "no_past"),
+	"omit the time to get the current data")
 
 // ParseAsOf reads a time: RFC 3339, or how long ago it was ("10m"). Nothing, and "now", is the zero time.
 func ParseAsOf(text string, now time.Time) (time.Time, error) {
@@ -55,14 +63,16 @@ type then struct {
 
 // Invoke implements [grpc.ClientConnInterface].
 func (t then) Invoke(ctx context.Context, method string, request, answer any, options ...grpc.CallOption) error {
-	dated, ok := t.date(request)
-	if !ok {
-		return hint.Wrap(hint.Code(status.Error(codes.FailedPrecondition, "this data has no history"), "no_past"), "omit the time to get the current data")
+	if !slices.Contains(options, grpc.CallOption(Undated{})) {
+		var err error
+		if request, err = t.date(request); err != nil {
+			return err
+		}
 	}
-	return t.ClientConnInterface.Invoke(ctx, method, dated, answer, options...)
+	return t.ClientConnInterface.Invoke(ctx, method, request, answer, options...)
 }
 
-// NewStream implements [grpc.ClientConnInterface]. Where it is events or calls that are asked for, those have times of their own.
+// NewStream implements [grpc.ClientConnInterface].
 func (t then) NewStream(ctx context.Context, desc *grpc.StreamDesc, method string, options ...grpc.CallOption) (grpc.ClientStream, error) {
 	stream, err := t.ClientConnInterface.NewStream(ctx, desc, method, options...)
 	if err != nil {
@@ -79,21 +89,25 @@ type question struct {
 
 // SendMsg implements [grpc.ClientStream].
 func (q question) SendMsg(request any) error {
-	dated, _ := q.date(request)
+	dated, err := q.date(request)
+	if err != nil {
+		return err
+	}
 	return q.ClientStream.SendMsg(dated)
 }
 
-// date gives a request about the time; false, and as it was, if it can be about the present only.
-func (t then) date(request any) (any, bool) {
+// date returns a copy of a request with the time set.
+func (t then) date(request any) (any, error) {
 	m, ok := request.(proto.Message)
 	if !ok {
-		return request, false
+		return nil, ErrNoHistory
 	}
-	of := m.ProtoReflect().Descriptor().Fields().ByName(field)
-	if of == nil {
-		return request, false
+	for _, name := range timeFields {
+		if field := m.ProtoReflect().Descriptor().Fields().ByName(name); field != nil {
+			m = proto.Clone(m)
+			m.ProtoReflect().Set(field, protoreflect.ValueOfInt64(t.at))
+			return m, nil
+		}
 	}
-	m = proto.Clone(m)
-	m.ProtoReflect().Set(of, protoreflect.ValueOfInt64(t.at))
-	return m, true
+	return nil, ErrNoHistory
 }

@@ -61,8 +61,8 @@ func TestStream(t *testing.T) {
 	if err := stream.SendMsg(&adminpb.EdgesRequest{Name: "web"}); err != nil || s.request.(*adminpb.EdgesRequest).GetAtUnixMs() != at.UnixMilli() || s.request.(*adminpb.EdgesRequest).GetName() != "web" {
 		t.Errorf("sent %v, %v", s.request, err)
 	}
-	if err := stream.SendMsg(&adminpb.EventsRequest{Name: "web"}); err != nil || s.request.(*adminpb.EventsRequest).GetName() != "web" {
-		t.Errorf("events have times of their own: sent %v, %v", s.request, err)
+	if err := stream.SendMsg(&adminpb.TapRequest{}); hint.CodeOf(err) != "no_past" {
+		t.Errorf("a stream of live requests: got %v, want no_past", err)
 	}
 }
 

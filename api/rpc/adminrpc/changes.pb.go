@@ -73,11 +73,14 @@ func (ServiceChange_Action) EnumDescriptor() ([]byte, []int) {
 	return file_api_rpc_adminrpc_changes_proto_rawDescGZIP(), []int{2, 0}
 }
 
+// ChangesRequest without a name asks for the changes of all routes and policies.
 type ChangesRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Namespace     string                 `protobuf:"bytes,1,opt,name=namespace,proto3" json:"namespace,omitempty"`
 	Name          string                 `protobuf:"bytes,2,opt,name=name,proto3" json:"name,omitempty"`
-	AtUnixMs      int64                  `protobuf:"varint,3,opt,name=at_unix_ms,json=atUnixMs,proto3" json:"at_unix_ms,omitempty"` // 0: now
+	AtUnixMs      int64                  `protobuf:"varint,3,opt,name=at_unix_ms,json=atUnixMs,proto3" json:"at_unix_ms,omitempty"`       // 0: now
+	FromUnixMs    int64                  `protobuf:"varint,4,opt,name=from_unix_ms,json=fromUnixMs,proto3" json:"from_unix_ms,omitempty"` // omit changes up to this time
+	Net           bool                   `protobuf:"varint,5,opt,name=net,proto3" json:"net,omitempty"`                                   // compare the two times, and ignore the states between them
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -133,12 +136,26 @@ func (x *ChangesRequest) GetAtUnixMs() int64 {
 	return 0
 }
 
+func (x *ChangesRequest) GetFromUnixMs() int64 {
+	if x != nil {
+		return x.FromUnixMs
+	}
+	return 0
+}
+
+func (x *ChangesRequest) GetNet() bool {
+	if x != nil {
+		return x.Net
+	}
+	return false
+}
+
 // ChangeReport is empty if the service is neither exported to the caller nor covered by an ObserverGrant.
 type ChangeReport struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// An ObserverGrant covers the service's namespace. Without one, changes, since_unix_ms and mtls are unset.
 	Granted bool             `protobuf:"varint,1,opt,name=granted,proto3" json:"granted,omitempty"`
-	Changes []*ServiceChange `protobuf:"bytes,2,rep,name=changes,proto3" json:"changes,omitempty"` // the newest first; 20 at most
+	Changes []*ServiceChange `protobuf:"bytes,2,rep,name=changes,proto3" json:"changes,omitempty"` // the newest first; at most 20, or 200 for a request without a name
 	// The start of the period that changes covers. 0: the cluster has no history for the requested time.
 	SinceUnixMs int64 `protobuf:"varint,3,opt,name=since_unix_ms,json=sinceUnixMs,proto3" json:"since_unix_ms,omitempty"`
 	// An exporter's configuration of the service, as numbers that are equal where it is equal. 0: unknown.
@@ -146,6 +163,7 @@ type ChangeReport struct {
 	Mtls          uint32 `protobuf:"varint,5,opt,name=mtls,proto3" json:"mtls,omitempty"`
 	Policies      uint32 `protobuf:"varint,6,opt,name=policies,proto3" json:"policies,omitempty"`
 	DashboardUrl  string `protobuf:"bytes,7,opt,name=dashboard_url,json=dashboardUrl,proto3" json:"dashboard_url,omitempty"` // SCHEME://HOST
+	UntilUnixMs   int64  `protobuf:"varint,8,opt,name=until_unix_ms,json=untilUnixMs,proto3" json:"until_unix_ms,omitempty"` // the end of the period, for a request without a name; 0: nothing is covered
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -229,6 +247,13 @@ func (x *ChangeReport) GetDashboardUrl() string {
 	return ""
 }
 
+func (x *ChangeReport) GetUntilUnixMs() int64 {
+	if x != nil {
+		return x.UntilUnixMs
+	}
+	return 0
+}
+
 type ServiceChange struct {
 	state  protoimpl.MessageState `protogen:"open.v1"`
 	UnixMs int64                  `protobuf:"varint,1,opt,name=unix_ms,json=unixMs,proto3" json:"unix_ms,omitempty"`
@@ -240,8 +265,11 @@ type ServiceChange struct {
 	Name      string `protobuf:"bytes,5,opt,name=name,proto3" json:"name,omitempty"`
 	MeshWide  bool   `protobuf:"varint,6,opt,name=mesh_wide,json=meshWide,proto3" json:"mesh_wide,omitempty"` // the object is in a root namespace
 	// A workload's version label and pod template hash.
-	Version       string `protobuf:"bytes,7,opt,name=version,proto3" json:"version,omitempty"`
-	Revision      string `protobuf:"bytes,8,opt,name=revision,proto3" json:"revision,omitempty"`
+	Version  string `protobuf:"bytes,7,opt,name=version,proto3" json:"version,omitempty"`
+	Revision string `protobuf:"bytes,8,opt,name=revision,proto3" json:"revision,omitempty"`
+	// The fields that an update changed, with their values. Another member gets only weights.
+	Before        string `protobuf:"bytes,9,opt,name=before,proto3" json:"before,omitempty"`
+	After         string `protobuf:"bytes,10,opt,name=after,proto3" json:"after,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -332,16 +360,33 @@ func (x *ServiceChange) GetRevision() string {
 	return ""
 }
 
+func (x *ServiceChange) GetBefore() string {
+	if x != nil {
+		return x.Before
+	}
+	return ""
+}
+
+func (x *ServiceChange) GetAfter() string {
+	if x != nil {
+		return x.After
+	}
+	return ""
+}
+
 var File_api_rpc_adminrpc_changes_proto protoreflect.FileDescriptor
 
 const file_api_rpc_adminrpc_changes_proto_rawDesc = "" +
 	"\n" +
-	"\x1eapi/rpc/adminrpc/changes.proto\x12\x14isthmus.catalogue.v1\"`\n" +
+	"\x1eapi/rpc/adminrpc/changes.proto\x12\x14isthmus.catalogue.v1\"\x94\x01\n" +
 	"\x0eChangesRequest\x12\x1c\n" +
 	"\tnamespace\x18\x01 \x01(\tR\tnamespace\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x1c\n" +
 	"\n" +
-	"at_unix_ms\x18\x03 \x01(\x03R\batUnixMs\"\xf8\x01\n" +
+	"at_unix_ms\x18\x03 \x01(\x03R\batUnixMs\x12 \n" +
+	"\ffrom_unix_ms\x18\x04 \x01(\x03R\n" +
+	"fromUnixMs\x12\x10\n" +
+	"\x03net\x18\x05 \x01(\bR\x03net\"\x9c\x02\n" +
 	"\fChangeReport\x12\x18\n" +
 	"\agranted\x18\x01 \x01(\bR\agranted\x12=\n" +
 	"\achanges\x18\x02 \x03(\v2#.isthmus.catalogue.v1.ServiceChangeR\achanges\x12\"\n" +
@@ -349,7 +394,8 @@ const file_api_rpc_adminrpc_changes_proto_rawDesc = "" +
 	"\x06routes\x18\x04 \x01(\rR\x06routes\x12\x12\n" +
 	"\x04mtls\x18\x05 \x01(\rR\x04mtls\x12\x1a\n" +
 	"\bpolicies\x18\x06 \x01(\rR\bpolicies\x12#\n" +
-	"\rdashboard_url\x18\a \x01(\tR\fdashboardUrl\"\xcc\x02\n" +
+	"\rdashboard_url\x18\a \x01(\tR\fdashboardUrl\x12\"\n" +
+	"\runtil_unix_ms\x18\b \x01(\x03R\vuntilUnixMs\"\xfa\x02\n" +
 	"\rServiceChange\x12\x17\n" +
 	"\aunix_ms\x18\x01 \x01(\x03R\x06unixMs\x12B\n" +
 	"\x06action\x18\x02 \x01(\x0e2*.isthmus.catalogue.v1.ServiceChange.ActionR\x06action\x12\x12\n" +
@@ -358,7 +404,10 @@ const file_api_rpc_adminrpc_changes_proto_rawDesc = "" +
 	"\x04name\x18\x05 \x01(\tR\x04name\x12\x1b\n" +
 	"\tmesh_wide\x18\x06 \x01(\bR\bmeshWide\x12\x18\n" +
 	"\aversion\x18\a \x01(\tR\aversion\x12\x1a\n" +
-	"\brevision\x18\b \x01(\tR\brevision\"E\n" +
+	"\brevision\x18\b \x01(\tR\brevision\x12\x16\n" +
+	"\x06before\x18\t \x01(\tR\x06before\x12\x14\n" +
+	"\x05after\x18\n" +
+	" \x01(\tR\x05after\"E\n" +
 	"\x06Action\x12\x16\n" +
 	"\x12ACTION_UNSPECIFIED\x10\x00\x12\t\n" +
 	"\x05ADDED\x10\x01\x12\v\n" +

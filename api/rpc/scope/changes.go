@@ -7,6 +7,6 @@ func keepChange(v view, c *adminrpc.ServiceChange) bool {
 	if v.Allows(c.GetNamespace()) {
 		return true
 	}
-	c.Namespace, c.Name, c.Version, c.Revision = "", "", "", ""
+	c.Namespace, c.Name, c.Version, c.Revision, c.Before, c.After = "", "", "", "", "", ""
 	return c.GetMeshWide()
 }

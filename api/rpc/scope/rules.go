@@ -59,11 +59,12 @@ var rules = map[protoreflect.FullName]rule{
 	v1 + "TrustStatusResponse": {plain: "phase"},
 	v1 + "TrustRotation":       {},
 
-	v1 + "Object":        {plain: "api_version kind namespace name json status", keep: when(inNamespace[*adminpb.Object])},
-	v1 + "ApplyResponse": {plain: "outcomes"},
-	v1 + "Finding":       {plain: "code level object path", prose: "message fix", keep: when(aboutObject[*adminpb.Finding])},
-	v1 + "Event":         {plain: "type reason object cluster", prose: "message", keep: when(keepEvent)},
-	v1 + "Difference":    {plain: "kind name cluster", prose: "before after", keep: when(keepDifference)},
+	v1 + "Object":          {plain: "api_version kind namespace name json status", keep: when(inNamespace[*adminpb.Object])},
+	v1 + "ApplyResponse":   {plain: "outcomes"},
+	v1 + "Finding":         {plain: "code level object path", prose: "message fix", keep: when(aboutObject[*adminpb.Finding])},
+	v1 + "Event":           {plain: "type reason object cluster", prose: "message", keep: when(keepEvent)},
+	v1 + "CompareResponse": {plain: "missing"},
+	v1 + "Difference":      {plain: "kind name cluster", prose: "before after", keep: when(keepDifference)},
 
 	v1 + "Service":         {plain: "name namespace host vip", prose: "owner", keep: when(inNamespace[*adminpb.Service])},
 	v1 + "ServicePort":     {plain: "name protocol"},
@@ -115,7 +116,7 @@ var rules = map[protoreflect.FullName]rule{
 
 	v1 + "ClusterChanges":                {plain: "cluster"},
 	"isthmus.catalogue.v1.ChangeReport":  {plain: "dashboard_url"},
-	"isthmus.catalogue.v1.ServiceChange": {plain: "kind namespace name version revision", keep: when(keepChange)},
+	"isthmus.catalogue.v1.ServiceChange": {plain: "kind namespace name version revision", prose: "before after", keep: when(keepChange)},
 
 	v1 + "ServiceAccessResponse": {plain: "cluster from until policy_yaml", keep: when(keepAccess)},
 	v1 + "AccessClient":          {plain: "kind principal cluster namespace served_in verdict"},

@@ -2,8 +2,8 @@
 // configuration.
 //
 // [Step] compares what a control plane knew a moment ago with what it knows now ([Facts]) and says what is new; only changes
-// are events, so that a steady mesh is silent. [Ring] keeps them in the manner of Kubernetes: what happens to the same object
-// again counts up. Its size is bounded, and whoever has most in it loses first: one that flaps, or another cluster that does,
+// are events, so that a steady mesh is silent. [Ring] keeps each occurrence, and numbers
+// the repetitions. Its size is bounded, and whoever has most in it loses first: one that flaps, or another cluster that does,
 // cannot push out the rest.
 //
 // The package is pure: controlplane finds the facts.
@@ -83,21 +83,25 @@ const (
 	KindCertificate  = "Certificate"
 )
 
-// Event is something that has happened, once or several times.
+// Event is one occurrence.
 type Event struct {
-	// ID orders events by when they last happened: one that happens again has another. It grows over restarts, too.
+	// ID orders events by when they were recorded. It grows over restarts, too.
 	ID      uint64
 	Type    Type
 	Reason  Reason
 	Object  mesh.ObjectName // without a namespace where there is none
-	Message string          // the newest
+	Message string
 	// Cluster is where it happened, as far as this cluster knows; "" of one that is in no federation.
 	Cluster mesh.ClusterName
 	// Other says that another cluster is the source: the event is made of what that one has told.
 	Other bool
-	// Count is how often, between First and Last.
+	// GatewayUp is set for Lost if only the control plane is unreachable.
+	GatewayUp bool
+	// Count numbers the occurrences with the same cluster, object and reason. First is the time of the first, Last of this one.
 	Count       uint64
 	First, Last time.Time
+
+	repeated bool // the ring has a later occurrence
 }
 
 // About names the object as people see it.

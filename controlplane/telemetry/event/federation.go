@@ -63,7 +63,8 @@ func (f *Facts) documented(c mesh.ClusterName) bool {
 
 // members are those that answer, or do not.
 func (s *step) members() {
-	if len(s.a.Members) == len(s.b.Members) && (len(s.b.Members) == 0 || &s.a.Members[0] == &s.b.Members[0]) {
+	same := len(s.a.Members) == len(s.b.Members) && (len(s.b.Members) == 0 || &s.a.Members[0] == &s.b.Members[0])
+	if same && s.a.Snapshot.Remote.Same(s.b.Snapshot.Remote) {
 		return
 	}
 	was := make(map[mesh.ClusterName]Health, len(s.a.Members))
@@ -71,17 +72,29 @@ func (s *step) members() {
 		was[m.Name] = m.Health
 	}
 	for _, m := range s.b.Members {
-		before := was[m.Name]
+		before, up := was[m.Name], s.b.gatewayUp(m)
+		lost := func(what string) {
+			s.add(Warning, Lost, clusterObject(m.Name), "%s; its last known services stay in use", what)
+			s.out[len(s.out)-1].GatewayUp = up
+		}
 		switch {
-		case m.Health == before:
-		case m.Health == Down && before != Stopped:
-			s.add(Warning, Lost, clusterObject(m.Name), "control plane is unreachable; its last known services stay in use")
-		case m.Health == Stopped:
-			s.add(Warning, Lost, clusterObject(m.Name), "control plane was stopped; its last known services stay in use")
-		case m.Health == Up && before != Unsure:
+		case m.Health == Down && before != Down && before != Stopped:
+			lost("control plane is unreachable")
+		case m.Health == Stopped && before != Stopped:
+			lost("control plane was stopped")
+		case (m.Health == Down || m.Health == Stopped) && !up && s.a.gatewayUp(m):
+			lost("east-west gateway is unreachable too")
+		case m.Health == Up && before != Up && before != Unsure:
 			s.add(Normal, Back, clusterObject(m.Name), "control plane is reachable again")
 		}
 	}
+}
+
+// gatewayUp reports whether a lost member's east-west gateway responds. A control plane announces its stop before its stream
+// fails, and the gateway is probed only after that.
+func (f *Facts) gatewayUp(m Member) bool {
+	c := f.Snapshot.Remote.At(m.Name)
+	return c != nil && (c.GatewayUp || m.Health == Stopped && !c.Lost)
 }
 
 // rotations are the reasons of phases.

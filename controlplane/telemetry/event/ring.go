@@ -21,10 +21,10 @@ const (
 type Ring struct {
 	changed bell.Bell
 
-	mu     sync.Mutex // guards what follows
-	last   uint64     // ID
-	events []*Event   // by ID; an event is not changed after it is in it
-	by     map[key]*Event
+	mu     sync.Mutex     // guards what follows
+	last   uint64         // ID
+	events []*Event       // by ID
+	by     map[key]*Event // the latest occurrences
 	// of says how much each source has in the ring.
 	of    map[source]size
 	whole size
@@ -64,7 +64,7 @@ func NewRing(now time.Time) *Ring {
 	return &Ring{last: uint64(now.UnixMilli()), by: map[key]*Event{}, of: map[source]size{}}
 }
 
-// Add takes what has happened now. Of what has happened before, the count goes up.
+// Add takes what has happened now. A repetition gets the next count.
 func (r *Ring) Add(now time.Time, happened ...Event) {
 	if len(happened) == 0 {
 		return
@@ -77,7 +77,7 @@ func (r *Ring) Add(now time.Time, happened ...Event) {
 		e.Count, e.First, e.Last = 1, now, now
 		if before := r.by[e.key()]; before != nil {
 			e.Count, e.First = before.Count+1, before.First
-			r.drop(before)
+			before.repeated = true
 		}
 		r.last++
 		e.ID = r.last
@@ -100,7 +100,9 @@ func (r *Ring) count(e *Event, sign int) {
 func (r *Ring) drop(e *Event) {
 	at, _ := slices.BinarySearchFunc(r.events, e.ID, byID)
 	r.events = slices.Delete(r.events, at, at+1)
-	delete(r.by, e.key())
+	if !e.repeated {
+		delete(r.by, e.key())
+	}
 	r.count(e, -1)
 }
 
@@ -114,7 +116,8 @@ func byID(e *Event, id uint64) int {
 	return 0
 }
 
-// oldestOfMost is the oldest event of the source that has the most bytes.
+// oldestOfMost is the oldest event of the source that has the most bytes. Repeated ones go first, so that an object that flaps
+// displaces only its own history.
 func (r *Ring) oldestOfMost() *Event {
 	var most source
 	for of, s := range r.of {
@@ -122,7 +125,10 @@ func (r *Ring) oldestOfMost() *Event {
 			most = of
 		}
 	}
-	at := slices.IndexFunc(r.events, func(e *Event) bool { return e.source() == most })
+	at := slices.IndexFunc(r.events, func(e *Event) bool { return e.repeated && e.source() == most })
+	if at < 0 {
+		at = slices.IndexFunc(r.events, func(e *Event) bool { return e.source() == most })
+	}
 	return r.events[at]
 }
 

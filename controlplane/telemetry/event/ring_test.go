@@ -22,25 +22,37 @@ func exported(by mesh.ClusterName, name string) Event {
 	return e
 }
 
-// TestCounts: what happens again counts up and is the newest.
-func TestCounts(t *testing.T) {
+func TestEachOccurrenceIsKept(t *testing.T) {
 	r := NewRing(noon)
 	for i := range 3 {
 		r.Add(noon.Add(time.Duration(i)*time.Minute), service("web", NoEndpoints), service("web", HasEndpoints))
 	}
-	r.Add(noon.Add(time.Hour), service("web", NoEndpoints))
 	got := r.After(0)
-	if len(got) != 2 || got[0].Reason != HasEndpoints || got[0].Count != 3 {
-		t.Fatalf("got %+v, want 3 x HasEndpoints and then NoEndpoints", got)
+	if len(got) != 6 {
+		t.Fatalf("got %+v, want 6 events", got)
 	}
-	if e := got[1]; e.Count != 4 || !e.First.Equal(noon) || !e.Last.Equal(noon.Add(time.Hour)) {
-		t.Errorf("got %+v, want it four times within an hour", e)
+	for i, e := range got {
+		if e.Count != uint64(i/2+1) || !e.First.Equal(noon) || !e.Last.Equal(noon.Add(time.Duration(i/2)*time.Minute)) {
+			t.Errorf("event %d: got %+v, want occurrence %d with its own time", i, e, i/2+1)
+		}
 	}
-	if newer := r.After(got[0].ID); len(newer) != 1 || newer[0] != got[1] {
-		t.Errorf("after the first: %+v", newer)
+	if newer := r.After(got[4].ID); len(newer) != 1 || newer[0] != got[5] {
+		t.Errorf("after the fifth: %+v", newer)
 	}
-	if later := NewRing(noon.Add(time.Hour)); later.last <= got[1].ID {
-		t.Errorf("after a restart IDs begin at %d, and there was %d", later.last, got[1].ID)
+	if later := NewRing(noon.Add(time.Hour)); later.last <= got[5].ID {
+		t.Errorf("after a restart IDs begin at %d, and there was %d", later.last, got[5].ID)
+	}
+}
+
+func TestFlappingObjectDisplacesNoOther(t *testing.T) {
+	r := NewRing(noon)
+	r.Add(noon, service("quiet", NoEndpoints))
+	for range 2 * maxEvents {
+		r.Add(noon, service("flapping", NoEndpoints))
+	}
+	got := r.After(0)
+	if first, last := got[0], got[len(got)-1]; len(got) != maxEvents || first.Object.Name != "quiet" || last.Count != 2*maxEvents {
+		t.Errorf("got %d events from %+v to %+v", len(got), first, last)
 	}
 }
 
@@ -78,15 +90,15 @@ func TestBounds(t *testing.T) {
 			r.Add(noon, all...)
 		}
 		var whole size
-		of, last := map[source]size{}, uint64(0)
+		of, last, keys := map[source]size{}, uint64(0), map[key]bool{}
 		for _, e := range r.events {
 			whole, of[e.source()] = whole.add(e, 1), of[e.source()].add(e, 1)
-			if e.ID <= last || r.by[e.key()] != e {
+			if e.ID <= last || (r.by[e.key()] == e) == e.repeated {
 				t.Fatalf("event %d after %d, filed as %+v", e.ID, last, r.by[e.key()])
 			}
-			last = e.ID
+			last, keys[e.key()] = e.ID, true
 		}
-		if whole != r.whole || whole.events > maxEvents || whole.bytes > maxBytes || len(r.by) != whole.events || len(of) != len(r.of) {
+		if whole != r.whole || whole.events > maxEvents || whole.bytes > maxBytes || len(r.by) != len(keys) || len(of) != len(r.of) {
 			t.Fatalf("%+v in the ring, %+v in its books, %d filed", whole, r.whole, len(r.by))
 		}
 		for s, size := range of {

@@ -100,7 +100,7 @@ func (s *step) objects() {
 		case is != nil && was == nil:
 			s.add(Normal, Applied, name, "created and applied")
 		case is != was:
-			s.add(Normal, Applied, name, "updated and applied")
+			s.add(Normal, Applied, name, "%s", Updated(Summarize(a, b, name, false)))
 		}
 	}
 }

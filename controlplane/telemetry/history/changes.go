@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"isthmus.dev/isthmus/api/rpc/adminrpc"
+	"isthmus.dev/isthmus/controlplane/telemetry/event"
 	"isthmus.dev/isthmus/controlplane/world"
 	"isthmus.dev/isthmus/internal/immutable"
 	"isthmus.dev/isthmus/mesh"
@@ -19,8 +20,12 @@ import (
 
 const (
 	maxChanges = 20
+	// maxClusterChanges is the limit for a report on all routes and policies.
+	maxClusterChanges = 200
 	// maxWork limits the pods and objects that one report visits. A report that reaches it covers a shorter period.
 	maxWork = 200_000
+	// bytesPerWork is how much of an object takes as long to summarize as one visit.
+	bytesPerWork = 100
 )
 
 // ChangeReporter reports on this cluster.
@@ -38,10 +43,16 @@ func (r ChangeReporter) For(viewer mesh.ClusterName, q *adminrpc.ChangesRequest)
 	granted := func(namespace string) bool {
 		return slices.ContainsFunc(grants, func(o *mesh.Observers) bool { return o.See(viewer, namespace) })
 	}
+	if name.Name == "" {
+		if !slices.ContainsFunc(grants, func(o *mesh.Observers) bool { return slices.Contains(o.Clusters, viewer) }) {
+			return &adminrpc.ChangeReport{}
+		}
+		return r.report(q, walk{granted: granted, remote: true})
+	}
 	if export := ownExport(s, name); !granted(name.Namespace) && (export == nil || !mesh.Admits(export.To, viewer)) {
 		return &adminrpc.ChangeReport{}
 	}
-	out := r.report(q, granted)
+	out := r.report(q, walk{granted: granted, remote: true})
 	out.DashboardUrl = r.DashboardURL
 	return out
 }
@@ -62,17 +73,28 @@ func ownExport(s *world.Snapshot, name mesh.ServiceName) *mesh.Export {
 	return nil
 }
 
-func (r ChangeReporter) report(q *adminrpc.ChangesRequest, granted func(namespace string) bool) *adminrpc.ChangeReport {
-	name, end := serviceOf(q), time.Now().Add(Finest) // the history rounds its times up
+func limitOf(q *adminrpc.ChangesRequest) int {
+	if q.GetName() == "" {
+		return maxClusterChanges
+	}
+	return maxChanges
+}
+
+func (r ChangeReporter) report(q *adminrpc.ChangesRequest, w walk) *adminrpc.ChangeReport {
+	name, now, limit := serviceOf(q), time.Now(), limitOf(q)
+	w.service = name
+	end := now.Add(Finest) // the history rounds its times up
 	if q.GetAtUnixMs() != 0 {
 		end = time.UnixMilli(q.GetAtUnixMs())
 	}
-	out := &adminrpc.ChangeReport{Granted: granted(name.Namespace)}
+	out := &adminrpc.ChangeReport{Granted: name.Name == "" || w.granted(name.Namespace)}
 	after, err := r.History.At(end)
 	if err != nil {
 		return out // the history begins later
 	}
-	if ownExport(after.Snapshot, name) != nil {
+	if name.Name == "" {
+		out.UntilUnixMs = min(end.UnixMilli(), now.UnixMilli())
+	} else if ownExport(after.Snapshot, name) != nil {
 		out.Routes, out.Policies = routesHash(after.Snapshot, name), policiesHash(after.Snapshot, name)
 		if out.Granted { // there are so few modes that the hash reveals the mode
 			out.Mtls = modesHash(after.Snapshot, name)
@@ -81,19 +103,24 @@ func (r ChangeReporter) report(q *adminrpc.ChangesRequest, granted func(namespac
 	if !out.Granted {
 		return out
 	}
-	for w := (walk{service: name, granted: granted}); ; {
+	from := time.UnixMilli(q.GetFromUnixMs())
+	for {
 		out.SinceUnixMs = after.At.UnixMilli()
-		before, err := r.History.At(after.At.Add(-time.Nanosecond))
-		if err != nil || len(out.Changes) == maxChanges || w.work > maxWork {
+		earlier := after.At.Add(-time.Nanosecond)
+		if q.GetNet() {
+			earlier = slices.MaxFunc([]time.Time{from, r.History.Size(now).From}, time.Time.Compare)
+		}
+		before, err := r.History.At(earlier)
+		if err != nil || !after.At.After(from) || !before.At.Before(after.At) || len(out.Changes) == limit || w.work > maxWork {
 			return out
 		}
 		found := slices.Concat(w.objects(before.Snapshot, after.Snapshot), w.rollouts(before.Snapshot, after.Snapshot))
 		slices.SortFunc(found, byName)
-		for _, c := range found[:min(len(found), maxChanges-len(out.Changes))] {
+		for _, c := range found[:min(len(found), limit-len(out.Changes))] {
 			c.UnixMs = after.At.UnixMilli()
 			out.Changes = append(out.Changes, c)
 		}
-		if len(out.Changes) < maxChanges {
+		if len(out.Changes) < limit {
 			after = before
 		}
 	}
@@ -107,9 +134,10 @@ func byName(a, b *adminrpc.ServiceChange) int {
 
 // walk compares consecutive snapshots.
 type walk struct {
-	service mesh.ServiceName
+	service mesh.ServiceName // without a name: all routes and policies
 	granted func(namespace string) bool
-	work    int // see maxWork
+	remote  bool // the report is for another member
+	work    int  // see maxWork
 }
 
 // objects returns the changes of the routes and policies that apply to the service in either snapshot.
@@ -128,6 +156,10 @@ func (w *walk) objects(a, b *world.Snapshot) (out []*adminrpc.ServiceChange) {
 		}
 		if w.granted(name.Namespace) {
 			c.Namespace, c.Name = name.Namespace, name.Name
+			if c.Action == adminrpc.ServiceChange_UPDATED {
+				c.Before, c.After = event.Summarize(a, b, name, w.remote)
+				w.work += (len(was) + len(is)) / bytesPerWork
+			}
 		} else if !c.MeshWide {
 			continue
 		}
@@ -141,6 +173,9 @@ func (w *walk) applies(s *world.Snapshot, name mesh.ObjectName) bool {
 	o := objectOf(s, name)
 	if o == nil {
 		return false
+	}
+	if w.service.Name == "" {
+		return o.Access != nil || o.Traffic != nil || o.Gated != nil || o.Route != nil || o.Policy != nil
 	}
 	if o.Access != nil {
 		if !slices.Contains(mesh.NamespacesOf(w.service.Namespace), name.Namespace) && !s.IsRoot(name.Namespace) {

@@ -13,6 +13,7 @@ import (
 
 	"isthmus.dev/isthmus/api/rpc/adminrpc"
 	"isthmus.dev/isthmus/config"
+	"isthmus.dev/isthmus/controlplane/telemetry/event"
 	"isthmus.dev/isthmus/controlplane/world"
 	"isthmus.dev/isthmus/mesh"
 )
@@ -131,6 +132,41 @@ func TestReportListsOnlyTheGrantedChangesOfTheService(t *testing.T) {
 	c.update(mesh.SetObject{Name: mesh.ObjectName{Kind: "ServiceExport", Namespace: "shop", Name: "reviews"}})
 	if r := c.For("north", reviews); proto.Size(r) != 0 {
 		t.Errorf("a member without an export or a grant got %v", r)
+	}
+}
+
+func TestOtherMembersGetGrantedChangesWithWeightsOnly(t *testing.T) {
+	const split = "{hosts: [reviews], http: [{timeout: %ds, route: [{destination: {host: a}, weight: %d}, {destination: {host: b}, weight: %d}]}]}"
+	c := newCluster(t)
+	c.grantWest()
+	c.apply("VirtualService", "shop/split", fmt.Sprintf(split, 1, 100, 0))
+	from := c.now.UnixMilli()
+	c.apply("VirtualService", "shop/split", fmt.Sprintf(split, 2, 90, 10))
+	c.apply("VirtualService", "shop/split", fmt.Sprintf(split, 3, 50, 50))
+	c.apply("AuthorizationPolicy", "bank/hidden", deny)
+	c.apply("AuthorizationPolicy", "isthmus-system/all", deny)
+
+	net := c.For("west", &adminrpc.ChangesRequest{FromUnixMs: from, Net: true})
+	if got, want := lines(net), []string{"ADDED AuthorizationPolicy /", "UPDATED VirtualService shop/split"}; !slices.Equal(got, want) {
+		t.Fatalf("got %q, want %q", got, want)
+	}
+	if got := net.GetChanges()[1]; got.GetBefore() != "http[0].route weights: 100/0" || got.GetAfter() != "http[0].route weights: 50/50" {
+		t.Errorf("got %v, want the weights and no timeout", got)
+	}
+	if r := c.For("north", &adminrpc.ChangesRequest{}); proto.Size(r) != 0 {
+		t.Errorf("a member without a grant got %v", r)
+	}
+
+	ask := func(_ context.Context, _ []mesh.ClusterName, q *adminrpc.ChangesRequest) map[mesh.ClusterName]*adminrpc.ChangeReport {
+		return map[mesh.ClusterName]*adminrpc.ChangeReport{"east": c.For("west", q)}
+	}
+	events := event.NewRing(time.Now())
+	for range 2 { // the second round finds nothing new
+		from = ChangeCollector{Ask: ask}.record(t.Context(), events, "east", from)
+	}
+	got := events.After(0)
+	if len(got) != 3 || !strings.HasSuffix(got[0].Message, "90/10") || got[2].Object.Name != MeshWide || !got[2].Last.Equal(c.now) {
+		t.Errorf("got the events %+v, want two updates and the policy, at their own times", got)
 	}
 }
 

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"isthmus.dev/isthmus/api/rpc/adminrpc"
+	"isthmus.dev/isthmus/controlplane/telemetry/event"
 	"isthmus.dev/isthmus/mesh"
 )
 
@@ -47,7 +48,10 @@ type ChangeCollector struct {
 // Collect lists this cluster, every exporter, and the other members that report a change.
 func (c ChangeCollector) Collect(ctx context.Context, q *adminrpc.ChangesRequest) *adminrpc.ServiceChangesResponse {
 	s := c.Snapshot()
-	local := &adminrpc.ClusterChanges{Local: true, Report: c.report(q, func(string) bool { return true })}
+	if then, err := c.History.At(time.UnixMilli(q.GetAtUnixMs())); err == nil {
+		s = then.Snapshot // for the exporters of that time
+	}
+	local := &adminrpc.ClusterChanges{Local: true, Report: c.report(q, walk{granted: func(string) bool { return true }})}
 	out := &adminrpc.ServiceChangesResponse{Clusters: []*adminrpc.ClusterChanges{local}}
 	if s.Trust == nil {
 		return out
@@ -64,7 +68,7 @@ func (c ChangeCollector) Collect(ctx context.Context, q *adminrpc.ChangesRequest
 	slices.Sort(members)
 	reports := c.Ask(ctx, members, q)
 	for _, member := range members {
-		report := sanitize(reports[member], time.Now())
+		report := sanitize(reports[member], q, time.Now())
 		if exports(member) || len(report.GetChanges()) > 0 {
 			one := &adminrpc.ClusterChanges{Cluster: string(member), Exporter: exports(member), Report: report}
 			out.Clusters = append(out.Clusters, one)
@@ -75,7 +79,7 @@ func (c ChangeCollector) Collect(ctx context.Context, q *adminrpc.ChangesRequest
 }
 
 // sanitize copies the well-formed parts of a member's report, which is untrusted. It returns nil for nil.
-func sanitize(in *adminrpc.ChangeReport, now time.Time) *adminrpc.ChangeReport {
+func sanitize(in *adminrpc.ChangeReport, q *adminrpc.ChangesRequest, now time.Time) *adminrpc.ChangeReport {
 	if in == nil {
 		return nil
 	}
@@ -87,11 +91,15 @@ func sanitize(in *adminrpc.ChangeReport, now time.Time) *adminrpc.ChangeReport {
 	if plausible(in.GetSinceUnixMs()) {
 		out.SinceUnixMs = in.GetSinceUnixMs()
 	}
-	for _, c := range in.GetChanges()[:min(len(in.GetChanges()), maxChanges)] {
+	if plausible(in.GetUntilUnixMs()) {
+		out.UntilUnixMs = in.GetUntilUnixMs()
+	}
+	for _, c := range in.GetChanges()[:min(len(in.GetChanges()), limitOf(q))] {
 		names := []string{c.GetKind(), c.GetNamespace(), c.GetName(), c.GetVersion(), c.GetRevision()}
 		known := c.GetAction() >= adminrpc.ServiceChange_ADDED && c.GetAction() <= adminrpc.ServiceChange_REMOVED
 		if known && plausible(c.GetUnixMs()) && !slices.ContainsFunc(names, func(n string) bool { return !plainName.MatchString(n) }) {
 			c.ProtoReflect().SetUnknown(nil)
+			c.Before, c.After = event.CleanSummary(c.GetBefore()), event.CleanSummary(c.GetAfter())
 			out.Changes = append(out.Changes, c)
 		}
 	}
