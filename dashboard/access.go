@@ -11,6 +11,7 @@ type access func(viewer scope.Scope, a ask) (scope.Scope, error)
 var pageAccess = map[string]access{
 	"status":   filtered,
 	"members":  filtered,
+	"target":   filtered,
 	"services": filtered,
 	"problems": filtered,
 	"ingress":  filtered,

@@ -48,7 +48,7 @@ func FuzzPageArguments(f *testing.F) {
 		for _, viewer := range []scope.Scope{scope.All(), scope.Of("shop")} {
 			for _, plane := range []grpc.ClientConnInterface{&everything{}, responding{fill: func(any) {}}} {
 				if a, err := findFor(viewer, path); err == nil {
-					_, _ = pages[a.page](t.Context(), clientsOf(plane, a.asked()).within(a.scope), a)
+					_, _ = pages[a.page](t.Context(), clientsOf(plane, a.then()).within(a.scope), a)
 				}
 			}
 		}

@@ -162,7 +162,7 @@ func refuse(w http.ResponseWriter, number int, code, message, fix string) {
 
 func statusOf(err error) int {
 	switch hint.CodeOf(err) {
-	case exit.CodeUsage:
+	case exit.CodeUsage, "no_past", "forgotten":
 		return http.StatusBadRequest
 	case "read_only", "not_admitted", "forbidden":
 		return http.StatusForbidden

@@ -12,6 +12,7 @@ import (
 
 	"google.golang.org/grpc/status"
 
+	"isthmus.dev/isthmus/api/rpc/adminrpc"
 	"isthmus.dev/isthmus/api/rpc/scope"
 	"isthmus.dev/isthmus/internal/hint"
 )
@@ -22,6 +23,8 @@ type endpoint struct {
 	serve   func(http.ResponseWriter, *http.Request) error
 	// scoped declares that serve applies the scope of [viewerOf]. Without it, restricted viewers are denied.
 	scoped bool
+	// dated declares that serve applies the parameter "at". Without it, a request with that parameter is rejected.
+	dated bool
 }
 
 // endpoints lists every route that serves data. Pages are declared in [pageAccess].
@@ -30,7 +33,7 @@ func (s *Server) endpoints() []endpoint {
 	return []endpoint{
 		{pattern: "GET " + api + "stream", serve: s.stream, scoped: true},
 		{pattern: "GET " + api + "tap", serve: s.tap, scoped: true},
-		{pattern: "GET " + api + "{page...}", serve: s.once, scoped: true},
+		{pattern: "GET " + api + "{page...}", serve: s.once, scoped: true, dated: true},
 		{pattern: "POST " + api + "route/{namespace}/{name}", serve: s.changeRoute, scoped: true},
 		{pattern: "GET " + prometheusAPI, serve: prometheus, scoped: true},
 		{pattern: "POST " + prometheusAPI, serve: prometheus, scoped: true},
@@ -84,6 +87,8 @@ func (s *Server) admitted(e endpoint) http.Handler {
 			err = scope.Denied("you have no access to any namespace")
 		case !e.scoped && !viewer.View.IsAll():
 			err = scope.Denied("this route requires access to all namespaces")
+		case !e.dated && r.URL.Query().Get("at") != "":
+			err = adminrpc.ErrNoHistory
 		default:
 			ctx, stop := s.whileUnchanged(r, viewer)
 			defer stop()
@@ -96,8 +101,12 @@ func (s *Server) admitted(e endpoint) http.Handler {
 		if errors.Is(err, errNotLoggedIn) {
 			number = http.StatusUnauthorized
 		}
-		refuse(w, number, cmp.Or(hint.CodeOf(err), strings.ToLower(status.Code(err).String())), status.Convert(err).Message(), hint.Of(err))
+		refuse(w, number, codeOf(err), status.Convert(err).Message(), hint.Of(err))
 	})
+}
+
+func codeOf(err error) string {
+	return cmp.Or(hint.CodeOf(err), strings.ToLower(status.Code(err).String()))
 }
 
 // reauthenticateEvery is how often the user of an open stream is checked.

@@ -11,7 +11,6 @@ import (
 	"log/slog"
 	"maps"
 	"slices"
-	"strings"
 	"sync"
 	"time"
 
@@ -80,7 +79,7 @@ func (f *feeds) read(ctx context.Context, a ask) (_ []byte, err error) {
 	defer untrusted.Guard(f.log, "page "+a.page, "", &err) // net/http does not recover the goroutine of a followed page
 	ctx, cancel := context.WithTimeout(ctx, readLate)
 	defer cancel()
-	c := f.clients(a.asked()).within(a.scope)
+	c := f.clients(a.then()).within(a.scope)
 	c.writes = c.writes && !a.readOnly
 	data, err := pages[a.page](ctx, c, a)
 	if err != nil {
@@ -235,8 +234,8 @@ func (f *feeds) rest(now time.Time) time.Duration {
 	var all time.Duration
 	for _, pages := range []map[ask]*feed{f.open, f.asked} {
 		for a, one := range pages {
-			// The past is read once. A service's changes always wait for other clusters, which must not slow the other pages.
-			if a.at == 0 && a.page != serviceChangesPage {
+			// The past is read once. Changes always wait for other clusters, which must not slow the other pages.
+			if a.at == 0 && a.page != serviceChangesPage && a.page != "changes" {
 				all += one.takes
 			}
 		}
@@ -248,7 +247,7 @@ func (f *feeds) rest(now time.Time) time.Duration {
 func newEvent(a ask, text []byte, err error) event {
 	if err != nil {
 		text, _ = json.Marshal(map[string]string{ // strings can always be written
-			"code": strings.ToLower(status.Code(err).String()), "message": status.Convert(rpcerror.Status(err)).Message(), "hint": hint.Of(err),
+			"code": codeOf(err), "message": status.Convert(rpcerror.Status(err)).Message(), "hint": hint.Of(err),
 		})
 	}
 	sum := sha256.Sum256(fmt.Appendf(nil, "%#v %t %s", a, err != nil, text))

@@ -12,14 +12,19 @@ import (
 	"isthmus.dev/isthmus/dashboard/view"
 )
 
+// readTarget returns the CLI flags that select this control plane. It works while the control plane is down.
+func readTarget(_ context.Context, c clients, _ ask) (any, error) {
+	return append([]string{}, c.target...), nil
+}
+
 func readMembers(ctx context.Context, c clients, _ ask) (any, error) {
 	list, err := c.federation.ListClusters(ctx, &adminpb.ListClustersRequest{})
 	if status.Code(err) == codes.FailedPrecondition { // the cluster has not joined a federation
-		return view.Members{Clusters: []view.MemberState{}, Target: c.target}, nil
+		return view.Members{Clusters: []view.MemberState{}}, nil
 	} else if err != nil {
 		return nil, err
 	}
-	out := view.Members{Clusters: []view.MemberState{}, Target: c.target}
+	out := view.Members{Clusters: []view.MemberState{}}
 	for _, m := range list.GetClusters() {
 		one := view.MemberState{Name: m.GetName(), State: m.GetState(), Drained: m.GetDrained()}
 		one.Condition, one.Health = view.ConditionOf(m)

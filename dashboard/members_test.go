@@ -44,7 +44,7 @@ func TestRestrictedViewerGetsBanners(t *testing.T) {
 	}
 	got, err := json.Marshal(page)
 	want := `{"clusters":[{"name":"east","state":"ready","condition":"ready","health":"well","drained":true,"services":null},` +
-		`{"name":"west","state":"dead","condition":"dead","health":"down","drained":false,"services":null}],"rotation":"soak","target":null}`
+		`{"name":"west","state":"dead","condition":"dead","health":"down","drained":false,"services":null}],"rotation":"soak"}`
 	if err != nil || string(got) != want {
 		t.Errorf("got  %s, %v\nwant %s", got, err, want)
 	}

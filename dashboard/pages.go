@@ -76,25 +76,6 @@ func (a ask) then() time.Time {
 	return time.Unix(a.at, 0)
 }
 
-// end is the time up to which values are shown.
-func (a ask) end() time.Time {
-	if a.at == 0 {
-		return time.Now()
-	}
-	return a.then()
-}
-
-// themselves are the pages that look at times by themselves: their questions are not about one.
-var themselves = []string{"changes", "events", "trace", "charts", "query", "metrics", "search", "federation", "route", "draft", "losses", "whatif"}
-
-// asked is the time that the page's questions are about.
-func (a ask) asked() time.Time {
-	if slices.Contains(themselves, a.page) {
-		return time.Time{}
-	}
-	return a.then()
-}
-
 // pages are what each asks.
 var pages = map[string]func(context.Context, clients, ask) (any, error){
 	"status": readStatus,
@@ -138,6 +119,7 @@ var pages = map[string]func(context.Context, clients, ask) (any, error){
 	"search":     readSearch,
 	"federation": readFederation,
 	"members":    readMembers,
+	"target":     readTarget,
 }
 
 // asked are the pages to which a question belongs.
@@ -236,9 +218,10 @@ func markCrashed(all view.Services, events []*adminpb.Event) {
 }
 
 // eventsUntil omits the events after the time that a page shows.
+// until: 10, because a control plane of 0.8.0 ignores the time
 func eventsUntil(ctx context.Context, c clients, a ask, request *adminpb.EventsRequest) ([]*adminpb.Event, error) {
 	events, err := eventsOf(ctx, c, request)
-	return slices.DeleteFunc(events, func(e *adminpb.Event) bool { return a.at != 0 && e.GetLastUnixMs() > a.at }), err
+	return slices.DeleteFunc(events, func(e *adminpb.Event) bool { return a.at != 0 && e.GetLastUnixMs() > a.then().UnixMilli() }), err
 }
 
 func readService(ctx context.Context, c clients, a ask) (any, error) {
@@ -324,10 +307,7 @@ func readLosses(ctx context.Context, c clients, _ ask) (any, error) {
 }
 
 func readEvents(ctx context.Context, c clients, a ask) (any, error) {
-	all, err := eventsOf(ctx, c, &adminpb.EventsRequest{})
-	if a.at != 0 {
-		all = slices.DeleteFunc(all, func(e *adminpb.Event) bool { return e.GetFirstUnixMs() > a.then().UnixMilli() })
-	}
+	all, err := eventsUntil(ctx, c, a, &adminpb.EventsRequest{})
 	return view.EventsOf(all), err
 }
 
@@ -357,7 +337,7 @@ func readTraces(ctx context.Context, c clients, _ ask) (any, error) {
 }
 
 func readTrace(ctx context.Context, c clients, a ask) (any, error) {
-	r, err := c.mesh.GetTrace(ctx, &adminpb.GetTraceRequest{Id: a.namespace})
+	r, err := c.mesh.GetTrace(ctx, &adminpb.GetTraceRequest{Id: a.namespace}, adminrpc.Undated{})
 	if err != nil {
 		return nil, err
 	}
@@ -379,7 +359,7 @@ func readChanges(ctx context.Context, c clients, a ask) (any, error) {
 	if err != nil {
 		return nil, status.Error(codes.InvalidArgument, err.Error())
 	}
-	past, err := c.mesh.Past(ctx, &adminpb.PastRequest{})
+	past, err := c.mesh.Past(ctx, &adminpb.PastRequest{}, adminrpc.Undated{})
 	if err != nil {
 		return nil, err
 	}

@@ -12,6 +12,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	"isthmus.dev/isthmus/api/adminpb"
+	"isthmus.dev/isthmus/api/rpc/adminrpc"
 	"isthmus.dev/isthmus/dashboard/view"
 )
 
@@ -82,12 +83,9 @@ func readCharts(ctx context.Context, c clients, a ask) (any, error) {
 	// A rate covers at least its step, so that no call falls between two values.
 	step := max(chartStep, (span / (chartSpan / chartStep)).Truncate(chartStep))
 	window := model.Duration(max(time.Minute, step))
-	end := a.end().Truncate(chartStep) // so that values stay where they are from one look to the next
-	if q.Has("all") {                  // the overview must not lag behind its list of problems
-		end = a.end().Truncate(seldom["charts"])
-	}
 	var out view.Charts
-	if s, err := c.federation.Status(ctx, &adminpb.StatusRequest{}); err == nil && s.GetPrometheusUrl() != "" { // the charts work without it
+	now := cmp.Or(a.then(), time.Now().Truncate(readEvery)) // one end for all charts, and for viewers who share responses
+	if s, err := c.federation.Status(ctx, &adminpb.StatusRequest{}, adminrpc.Undated{}); err == nil && s.GetPrometheusUrl() != "" {
 		out.Spans = longSpans
 	}
 	for _, one := range charts {
@@ -106,12 +104,12 @@ func readCharts(ctx context.Context, c clients, a ask) (any, error) {
 			expression = `label_replace(sum(` + expression + `), "federation", "all", "", "")`
 		}
 		r, err := c.mesh.Query(ctx, &adminpb.QueryRequest{
-			Expression: expression, EndUnixMs: end.UnixMilli(), SpanMs: span.Milliseconds(), StepMs: step.Milliseconds(),
+			Expression: expression, EndUnixMs: now.UnixMilli(), SpanMs: span.Milliseconds(), StepMs: step.Milliseconds(),
 		})
 		if err != nil {
 			return nil, err
 		}
-		out.Start, out.Step = r.GetStartUnixMs(), r.GetStepMs()
+		out.Start, out.Step, out.End = r.GetStartUnixMs(), r.GetStepMs(), r.GetEndUnixMs()
 		if one.name != deniedChart && one.name != bytesChart || len(r.GetSeries()) > 0 {
 			out.Charts = append(out.Charts, view.ChartOf(one.name, expression, r, mostLines))
 		}
@@ -126,7 +124,7 @@ func readQuery(ctx context.Context, c clients, a ask) (any, error) {
 	if err != nil || since < 0 {
 		return nil, status.Errorf(codes.InvalidArgument, "invalid time range %.40q: use a duration such as 30m", q.Get("since"))
 	}
-	request := &adminpb.QueryRequest{Expression: q.Get("expression"), EndUnixMs: a.end().UnixMilli(), SpanMs: since.Milliseconds()}
+	request := &adminpb.QueryRequest{Expression: q.Get("expression"), SpanMs: since.Milliseconds()}
 	if q.Has("coarse") { // for sparklines
 		request.StepMs = chartStep.Milliseconds()
 	}
@@ -135,10 +133,10 @@ func readQuery(ctx context.Context, c clients, a ask) (any, error) {
 		return nil, err
 	}
 	chart := view.ChartOf("query", request.GetExpression(), r, mostSeries)
-	return view.Charts{Start: r.GetStartUnixMs(), Step: r.GetStepMs(), Charts: []view.Chart{chart}}, nil
+	return view.Charts{Start: r.GetStartUnixMs(), Step: r.GetStepMs(), End: r.GetEndUnixMs(), Charts: []view.Chart{chart}}, nil
 }
 
 func readMetrics(ctx context.Context, c clients, _ ask) (any, error) {
-	r, err := c.mesh.ListMetrics(ctx, &adminpb.ListMetricsRequest{})
+	r, err := c.mesh.ListMetrics(ctx, &adminpb.ListMetricsRequest{}, adminrpc.Undated{})
 	return view.MetricsOf(r), err
 }

@@ -14,15 +14,16 @@ const indexLasts = 5 * time.Second
 
 // finder finds anything by words.
 type finder struct {
-	mu   sync.Mutex // guards both, and lets one ask for all
+	mu   sync.Mutex // guards the rest, and lets one ask for all
 	now  *view.Index
 	made time.Time
+	at   int64 // see ask
 }
 
-func (f *finder) index(ctx context.Context, c clients) (*view.Index, error) {
+func (f *finder) index(ctx context.Context, c clients, at int64) (*view.Index, error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	if f.now != nil && time.Since(f.made) < indexLasts {
+	if f.now != nil && f.at == at && time.Since(f.made) < indexLasts {
 		return f.now, nil
 	}
 	services, err := c.mesh.ListServices(ctx, &adminpb.ListServicesRequest{})
@@ -35,14 +36,14 @@ func (f *finder) index(ctx context.Context, c clients) (*view.Index, error) {
 	routes, _ := c.mesh.ListRoutes(ctx, &adminpb.ListRoutesRequest{})
 	findings, _ := c.config.Analyze(ctx, &adminpb.AnalyzeRequest{})
 	events, _ := eventsOf(ctx, c, &adminpb.EventsRequest{})
-	f.now, f.made = view.IndexOf(services, members, proxies, routes, findings, events), time.Now()
+	f.now, f.made, f.at = view.IndexOf(services, members, proxies, routes, findings, events), time.Now(), at
 	return f.now, nil
 }
 
 // readSearch finds what has the words q.
 func readSearch(ctx context.Context, c clients, a ask) (any, error) {
 	q := a.said()
-	index, err := c.finder.index(ctx, c)
+	index, err := c.finder.index(ctx, c, a.at)
 	if err != nil {
 		return nil, err
 	}

@@ -14,6 +14,7 @@ import (
 type Charts struct {
 	Start  int64   `json:"start"` // of the first value, in milliseconds since 1970
 	Step   int64   `json:"step"`  // in milliseconds; 0: there is one value
+	End    int64   `json:"end"`   // of the last value, which may follow after less than a step; 0: unknown
 	Charts []Chart `json:"charts"`
 	// Spans are the longer time ranges on offer, which need a Prometheus.
 	Spans []string `json:"spans,omitempty"`
@@ -33,6 +34,8 @@ type Line struct {
 	Name   string            `json:"name"`
 	Labels map[string]string `json:"labels"`
 	Values []*float64        `json:"values"`
+	// Infinite has the sign of each infinite value, by its index.
+	Infinite map[int]float64 `json:"infinite,omitempty"`
 }
 
 // ChartOf has at most so many lines, those with the greatest values first, if some are left out.
@@ -40,8 +43,11 @@ func ChartOf(name, expression string, r *adminpb.QueryResponse, most int) Chart 
 	out := Chart{Name: name, Expression: expression, Lines: []Line{}, Rest: int(r.GetRest()), Warnings: append([]string{}, r.GetWarnings()...)}
 	for _, s := range r.GetSeries() {
 		l := Line{Name: lineName(s.GetLabels(), r.GetSeries()), Labels: s.GetLabels(), Values: make([]*float64, len(s.GetValues()))}
+		l.Infinite = map[int]float64{}
 		for i, v := range s.GetValues() {
-			if !math.IsNaN(v) && !math.IsInf(v, 0) {
+			if math.IsInf(v, 0) {
+				l.Infinite[i] = math.Copysign(1, v)
+			} else if !math.IsNaN(v) {
 				l.Values[i] = &v
 			}
 		}

@@ -11,7 +11,7 @@ type Events struct {
 	Items []Event `json:"items"`
 }
 
-// Event is something that has happened, once or several times.
+// Event is one occurrence, at the time Last. Count numbers it among the repetitions since First.
 type Event struct {
 	ID      uint64    `json:"id"`
 	Warning bool      `json:"warning"`
@@ -22,6 +22,8 @@ type Event struct {
 	Count   uint64    `json:"count"`
 	First   time.Time `json:"first"`
 	Last    time.Time `json:"last"`
+	// GatewayUp is set for a lost cluster if only its control plane is unreachable.
+	GatewayUp bool `json:"gatewayUp,omitempty"`
 }
 
 // mostEvents are shown: the newest.
@@ -34,7 +36,7 @@ func EventsOf(all []*adminpb.Event) Events {
 		e := all[i]
 		out.Items = append(out.Items, Event{
 			e.GetId(), e.GetType() == "Warning", e.GetReason(), e.GetObject(), e.GetMessage(), e.GetCluster(), e.GetCount(),
-			time.UnixMilli(e.GetFirstUnixMs()).UTC(), time.UnixMilli(e.GetLastUnixMs()).UTC(),
+			time.UnixMilli(e.GetFirstUnixMs()).UTC(), time.UnixMilli(e.GetLastUnixMs()).UTC(), e.GetGatewayUp(),
 		})
 	}
 	return out

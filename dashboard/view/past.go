@@ -1,7 +1,6 @@
 package view
 
 import (
-	"slices"
 	"time"
 
 	"isthmus.dev/isthmus/api/adminpb"
@@ -31,17 +30,10 @@ func PastOf(p *adminpb.PastResponse, events []*adminpb.Event) *Past {
 		out.From = out.From.Truncate(nowStep).Add(nowStep)
 	}
 	for _, e := range events {
-		times := []int64{e.GetFirstUnixMs()}
-		if e.GetCount() > 1 {
-			times = append(times, e.GetLastUnixMs()) // of those between nobody knows when they were
-		}
-		for _, ms := range times {
-			if at := time.UnixMilli(ms).UTC(); at.After(out.From) {
-				out.Warnings = append(out.Warnings, Warning{at, e.GetReason() + " " + e.GetObject()})
-			}
+		if at := time.UnixMilli(e.GetLastUnixMs()).UTC(); at.After(out.From) {
+			out.Warnings = append(out.Warnings, Warning{at, e.GetReason() + " " + e.GetObject()})
 		}
 	}
-	slices.SortStableFunc(out.Warnings, func(a, b Warning) int { return a.At.Compare(b.At) })
 	return out
 }
 
@@ -66,6 +58,8 @@ type Changes struct {
 	To    *time.Time   `json:"to"`
 	Items []Difference `json:"items"`
 	Rest  uint32       `json:"rest"` // that are left out
+	// Missing are the members whose routes and policies could not be compared for the whole period.
+	Missing []string `json:"missing,omitempty"`
 }
 
 // Difference is one thing that is another than it was.
@@ -81,7 +75,7 @@ type Difference struct {
 func ChangesOf(r *adminpb.CompareResponse, asked *adminpb.CompareRequest) Changes {
 	// Rounded up: the page passes it to isthmus diff, which rejects a time before the start of the history.
 	from := time.UnixMilli(asked.GetFromUnixMs()).UTC().Add(time.Second - time.Millisecond).Truncate(time.Second)
-	out := Changes{From: from, Items: []Difference{}, Rest: r.GetRest()}
+	out := Changes{From: from, Items: []Difference{}, Rest: r.GetRest(), Missing: r.GetMissing()}
 	if asked.GetToUnixMs() > 0 {
 		out.To = new(time.UnixMilli(asked.GetToUnixMs()).UTC())
 	}

@@ -22,6 +22,7 @@ type Trace struct {
 	Began    time.Time `json:"began"`
 	TookMs   float64   `json:"tookMs"`
 	Request  string    `json:"request"`
+	Path     string    `json:"path"`
 	From     string    `json:"from"` // CLUSTER/WORKLOAD
 	Spans    uint32    `json:"spans"`
 	Failed   uint32    `json:"failed"`
@@ -34,8 +35,8 @@ func TracesOf(r *adminpb.ListTracesResponse) Traces {
 	for _, t := range r.GetTraces() {
 		root := t.GetRoot()
 		out.Items = append(out.Items, Trace{
-			t.GetId(), time.Unix(0, root.GetStartNs()).UTC(), float64(t.GetTookNs()) / 1e6, root.GetName(), root.GetCluster() + "/" + root.GetWorkload(),
-			t.GetSpans(), t.GetFailed(), append([]string{}, t.GetClusters()...),
+			t.GetId(), time.Unix(0, root.GetStartNs()).UTC(), float64(t.GetTookNs()) / 1e6, root.GetName(), root.GetAttributes()["url.path"],
+			root.GetCluster() + "/" + root.GetWorkload(), t.GetSpans(), t.GetFailed(), append([]string{}, t.GetClusters()...),
 		})
 	}
 	return out

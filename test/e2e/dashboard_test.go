@@ -16,6 +16,12 @@ func TestDashboard(t *testing.T) {
 	browse(t, nil, "tour", "story", "days")
 }
 
+// TestDashboardShowsThePast moves the time slider to before an incident, and checks every page.
+func TestDashboardShowsThePast(t *testing.T) {
+	t.Parallel()
+	browse(t, nil, "past")
+}
+
 // TestOverviewAgreesWithClients plays faults, and compares the dashboard's first screen with what the clients count.
 func TestOverviewAgreesWithClients(t *testing.T) {
 	t.Parallel()

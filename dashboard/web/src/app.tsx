@@ -6,7 +6,6 @@ import { volume, whole } from './format'
 import { Live, OutageBanner } from './live'
 import { Banners } from './members'
 import { Menu, Tabs } from './menu'
-import { seconds } from './moment'
 import { ChangesPage } from './pages/changes'
 import { Explain } from './pages/explain'
 import { MapPage } from './pages/map'
@@ -27,7 +26,7 @@ import { WhatIf } from './pages/whatif'
 import { Empty, Link } from './parts'
 import { KeysDialog, SearchButton, SearchDialog } from './search'
 import { route } from './route'
-import { places, type Place } from './places'
+import { places } from './places'
 import { sh } from './shell'
 import { language, t } from './text'
 import { theme } from './theme'
@@ -42,7 +41,6 @@ function titleOf(namespace: string, name: string): string {
 
 export function App() {
   const { page, namespace, name, query: { at } } = route.value
-  const untold = !!page && !!(places[page] as Place).present && seconds(at) !== null
   const title = page && places[page].parts === 2 ? titleOf(namespace, name) : page ? t(page) : 'Isthmus'
   useSignalEffect(() => {
     document.documentElement.lang = language.value
@@ -65,7 +63,8 @@ export function App() {
         <OutageBanner />
         <Banners />
         <div class="heading"><h1>{title}</h1><Tabs /></div>
-        {untold ? <Empty text={t('noPast')} /> : <><Then /><Page key={[page, namespace, name, at].join('/')} /></>}
+        <Then />
+        <Page key={[page, namespace, name, at].join('/')} />
       </main>
     </>
   )

@@ -21,6 +21,7 @@ export interface Pages extends InspectionPages {
   map: view.Map
   graph: view.Graph
   members: view.Members
+  target: string[]
   matrix: view.Matrix
   findings: view.Findings
   proxies: view.Proxies

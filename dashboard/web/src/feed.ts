@@ -41,11 +41,15 @@ let stop = new AbortController()
 let wake = () => {}
 let running = false
 
+/** dated adds the selected time to a request. The server applies it, or fails with the code no_past. */
+function dated(path: string): string {
+  const at = route.peek().query['at']
+  return seconds(at) === null ? path : `${path}${path.includes('?') ? '&' : '?'}at=${at}`
+}
+
 /** follow keeps a signal at what the server tells of a page, until the function that it gives is called. */
 export function follow<P extends keyof Pages>(page: P, path = ''): [Signal<Feed<Pages[P]>>, () => void] {
-  // What is said of the cluster itself is always about now.
-  const at = page === 'status' ? undefined : route.value.query['at']
-  const about = page + path + (seconds(at) === null ? '' : `${path.includes('?') ? '&' : '?'}at=${at}`)
+  const about = page === 'status' ? page : dated(page + path) // the status has the range of the slider
   const one: Followed = { page: about, feed: signal<Feed<unknown>>({ data: null, failure: null, gone: false }), id: '' }
   followed.add(one)
   if (!running) {
@@ -204,7 +208,7 @@ async function read(all: Followed[], stop: AbortController): Promise<boolean> {
 
 /** once gives the present data of a page. It fails with a Failure if the server says why. */
 export async function once<P extends keyof Pages>(page: P, path = ''): Promise<Pages[P]> {
-  const answer = await get(page + path, new AbortController(), silence)
+  const answer = await get(dated(page + path), new AbortController(), silence)
   const said = (await answer.json()) as { error: Failure }
   if (!answer.ok) throw said.error
   return said as unknown as Pages[P]
@@ -233,7 +237,7 @@ export function items(path: string, tell: (name: string, data: unknown) => void,
 }
 
 async function readItems(path: string, own: AbortController, tell: (name: string, data: unknown) => void) {
-  const answer = await get(path, own, silence)
+  const answer = await get(dated(path), own, silence)
   if (!answer.ok) return tell('failure', ((await answer.json()) as { error: Failure }).error)
   const reader = answer.body!.pipeThrough(new TextDecoderStream()).getReader()
   for (let rest = ''; ;) {

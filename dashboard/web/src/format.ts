@@ -6,6 +6,12 @@ export function whole(n: number | null | undefined, locale: string): string {
   return n == null ? unknown : new Intl.NumberFormat(locale).format(n)
 }
 
+/** precise keeps every digit before the decimal point, and at least four significant ones. */
+export function precise(n: number | null | undefined, locale: string): string {
+  if (n == null) return unknown
+  return new Intl.NumberFormat(locale, Math.abs(n) < 100 ? { maximumSignificantDigits: 4 } : { maximumFractionDigits: 2 }).format(n)
+}
+
 export function rate(perSecond: number | null | undefined, locale: string): string {
   if (perSecond == null) return unknown
   if (perSecond > 0 && perSecond < 0.05) return '<' + new Intl.NumberFormat(locale).format(0.1) + '/s'

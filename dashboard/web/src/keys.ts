@@ -27,7 +27,7 @@ function move(by: number) {
 /** listen goes where a key says, unless somebody writes. */
 export function listen() {
   addEventListener('keydown', (e) => {
-    const writes = e.target instanceof HTMLElement && e.target.matches('input, select, textarea')
+    const writes = e.target instanceof HTMLElement && e.target.matches('input:not([type=range], [type=checkbox]), select, textarea')
     if (writes || searching.value || help.value || e.ctrlKey || e.metaKey || e.altKey) return
     const place = before === 'g' ? byKey[e.key] : undefined
     before = e.key

@@ -33,6 +33,7 @@ export function Live<P extends keyof Pages>({ page, path = '', quiet = false, ch
     if (page === 'service' && now.failure?.code === 'notfound') { // a problem can name another cluster's unexported service
       return <div class="empty"><p>{t('noSuchService')}</p><Link to={{ page: 'map', query: { service: path.slice(1) } }}>{t('callsOnMap')}</Link></div>
     }
+    if (now.failure?.code === 'no_past') return <Empty text={t('noPast')} />
     if (now.failure) return <Empty text={now.failure.message} hint={now.failure.hint} />
     return <p class="quiet" role="status">{t('connecting')}</p>
   }

@@ -2,6 +2,7 @@ import { signal } from '@preact/signals'
 import { useEffect } from 'preact/hooks'
 import type { Members, Place, Service } from './data'
 import { follow } from './feed'
+import { useFeed } from './live'
 import { Link, target } from './parts'
 import { route } from './route'
 import { stateName } from './states'
@@ -57,9 +58,11 @@ export function Banners() {
   const { page, query: { at } } = route.value
   useEffect(() => {
     const [feed, stop] = follow('members')
-    const unsubscribe = feed.subscribe(({ data }) => { if (data) [members.value, target.value] = [data, data.target ?? []] })
+    const unsubscribe = feed.subscribe(({ data, failure }) => { if (data || failure) members.value = data })
     return () => { unsubscribe(); stop() }
   }, [at])
+  const flags = useFeed('target').data
+  useEffect(() => { target.value = flags ?? [] }, [flags])
   const { clusters = [], rotation = '' } = members.value ?? {}
   return (
     <div class="notices" aria-live="polite">

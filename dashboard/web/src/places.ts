@@ -9,8 +9,6 @@ export interface Place {
   menu?: Key
   /** What is pressed after g. */
   key?: string
-  /** It knows nothing of the past. */
-  present?: true
   /** The menu entry that leads here. */
   under?: Key
 }
@@ -19,21 +17,21 @@ export const places = {
   overview: { parts: 0, menu: 'overview', key: 'i' },
   services: { parts: 0, menu: 'services', key: 's' },
   service: { parts: 2, under: 'services' },
-  access: { parts: 2, under: 'services', present: true },
-  workloads: { parts: 0, menu: 'services', key: 'k', present: true },
-  workload: { parts: 2, under: 'services', present: true },
-  object: { parts: 2, present: true },
+  access: { parts: 2, under: 'services' },
+  workloads: { parts: 0, menu: 'services', key: 'k' },
+  workload: { parts: 2, under: 'services' },
+  object: { parts: 2 },
   map: { parts: 0, menu: 'map', key: 'm' },
   tap: { parts: 0, menu: 'requestsMenu', key: 'l' },
   traces: { parts: 0, menu: 'requestsMenu', key: 'r' },
   trace: { parts: 1, under: 'requestsMenu' },
   query: { parts: 0, menu: 'requestsMenu', key: 'q' },
   routes: { parts: 0, menu: 'routing', key: 'o' },
-  route: { parts: 2, under: 'routing', present: true },
-  gateways: { parts: 0, menu: 'routing', key: 'a', present: true },
+  route: { parts: 2, under: 'routing' },
+  gateways: { parts: 0, menu: 'routing', key: 'a' },
   explain: { parts: 0, menu: 'routing', key: 'e' },
-  whatif: { parts: 0, menu: 'routing', key: 'w', present: true },
-  federation: { parts: 0, menu: 'federation', key: 'c', present: true },
+  whatif: { parts: 0, menu: 'routing', key: 'w' },
+  federation: { parts: 0, menu: 'federation', key: 'c' },
   trust: { parts: 0, menu: 'federation', key: 't' },
   findings: { parts: 0, menu: 'diagnostics', key: 'f' },
   proxies: { parts: 0, menu: 'diagnostics', key: 'p' },

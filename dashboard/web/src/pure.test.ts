@@ -1,10 +1,10 @@
 import { describe, expect, test } from 'vitest'
 import { parseEvents } from './event'
-import { duration, milliseconds, moment, percent, rate, unknown, whole } from './format'
+import { duration, milliseconds, moment, percent, precise, rate, unknown, whole } from './format'
 import { format, parse, type Route } from './address'
 import { catalogue } from './words/all'
 import { drawChart } from './chart/draw'
-import { alone, bounds, moments, parts, place, shown, times } from './chart/series'
+import { alone, at as valueAt, bounds, latest, moments, parts, place, shown, times } from './chart/series'
 import { svg } from './pen'
 import { command, marks, moved, seconds, text } from './moment'
 import { formatWeights, parseWeights, sums, type Weights } from './weights'
@@ -77,7 +77,7 @@ describe('events', () => {
 
 describe('values over time', () => {
   const line = (name: string, ...values: (number | null)[]) => ({ name, labels: null, values })
-  const all = { start: 0, step: 30_000, charts: [{ name: 'rate', expression: '', rest: 0, warnings: [], lines: [line('east', 1, null, 3), line('west', null, null, null)] }] }
+  const all = { start: 0, step: 30_000, end: 0, charts: [{ name: 'rate', expression: '', rest: 0, warnings: [], lines: [line('east', 1, null, 3), line('west', null, null, null)] }] }
   test('have gaps, and no zeros, where nothing was counted', () => {
     expect(times(all)).toEqual([0, 30, 60])
     expect(moments(all, () => 'Rate').rows[1]).toEqual({ at: '1970-01-01T00:00:30.000Z', 'Rate east': null, 'Rate west': null })
@@ -85,6 +85,15 @@ describe('values over time', () => {
     expect(shown({ ...all, charts: [{ ...all.charts[0]!, lines: [line('late', ...Array<null>(40).fill(null), 5, null, 6, 6)] }] })).toEqual([990, 1290])
     expect(alone([1, null, 2, 3, null, 4])).toEqual([0, 5])
     expect(all.charts[0]!.lines.map(bounds)).toEqual([[1, 3], [null, null]])
+  })
+  test('end at the time asked for, where an earlier value is not the current one', () => {
+    expect(times({ ...all, end: 47_000 })).toEqual([0, 30, 47])
+    const ended = line('dead', 5, 4, null)
+    expect([valueAt(ended, null), latest(ended)]).toEqual([null, 1])
+  })
+  test('keep every digit of a count, and infinities', () => {
+    expect([1_234_567, 0.000_123_46, -1234.5, Infinity].map((n) => precise(n, 'en'))).toEqual(['1,234,567', '0.0001235', '-1,234.5', '∞'])
+    expect(bounds({ ...line('1/0', 1, null), infinite: { 1: 1 } })).toEqual([1, Infinity])
   })
   test('become SVG with axes and a legend, and gaps where nothing was counted', () => {
     const at = parts([1, 2, null, 4]).map((part) => part.map((x) => ({ x, y: 1 })))

@@ -8,6 +8,8 @@ export interface ServiceChange {
   name: string
   version: string
   revision: string
+  before?: string
+  after?: string
 }
 
 export const aspects = ['routes', 'mtls', 'policies'] as const

@@ -13,7 +13,10 @@ export const inDeadCluster = (p: Pick<Place, 'unreachable'>) => stateName(p.unre
 const entered: Record<string, string> = { Lost: 'dead', Back: 'ready', Drained: 'drained', Blocked: 'blocked' }
 
 /** stateEntered is the state that an event's cluster entered. It is empty for other events. */
-export const stateEntered = (reason: string) => (Object.hasOwn(entered, reason) ? entered[reason]! : '')
+export function stateEntered(reason: string, gatewayUp = false): string {
+  if (reason === 'Lost' && gatewayUp) return 'control plane unreachable'
+  return Object.hasOwn(entered, reason) ? entered[reason]! : ''
+}
 
 /** isTCP reports whether some calls are connections, which have no success rate. The ports are those of their service, if known. */
 export function isTCP(c: Calls & { protocol?: string }, ports: string[] = []): boolean {

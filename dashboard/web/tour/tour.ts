@@ -84,6 +84,11 @@ async function opens(page: Page, origin: string) {
   }
   await page.goto(origin + '/map?all=1')
   await page.getByRole('option', { name: /^shop\/reviews · west/ }).first().waitFor({ state: 'attached' }) // the layout worker has run
+  await page.goto(origin + '/workloads')
+  await page.getByRole('slider').press('Home')
+  await page.getByText('This data has no history').waitFor()
+  await page.getByRole('slider').press('.')
+  await page.locator('main table').waitFor()
   seen(`${pages.length} pages have opened`)
 }
 

@@ -28,7 +28,7 @@ function named(all: Charts, who: string): Charts {
 
 /** CallCharts are the calls to a service or to a cluster: of the last hour, or of longer if the control plane has a Prometheus. */
 export function CallCharts({ query, tcp }: { query: { namespace: string; name: string } | { cluster: string }; tcp?: boolean }) {
-  const { since = '1h' } = route.value.query
+  const { since = '1h', at } = route.value.query
   const { data: told, failure } = useAsked('charts', '?' + new URLSearchParams({ ...query, since }), since === '1h' ? often : seldom)
   const spans = [...new Set(['1h', ...told?.spans ?? [], since])]
   const who = t('cluster' in query ? 'anonymous' : 'nobody')
@@ -37,7 +37,7 @@ export function CallCharts({ query, tcp }: { query: { namespace: string; name: s
   const title = (c: Chart) => t((tcp && tcpTitles[c.name]) || titles[c.name]!)
   return (
     <section>
-      <h2>{t(since === '1h' ? 'lastHour' : 'callHistory')} <span class="quiet">{t('cluster' in query ? 'byCaller' : 'byCluster')}</span></h2>
+      <h2>{t(since === '1h' && !at ? 'lastHour' : 'callHistory')} <span class="quiet">{t('cluster' in query ? 'byCaller' : 'byCluster')}</span></h2>
       {told && !told.spans && <HistoryStart ofMetrics />}
       {spans.length > 1 && <p><label>{t('since')} <select value={since} onChange={(e) => choose({ since: e.currentTarget.value })}>{spans.map((s) => <option key={s}>{s}</option>)}</select></label></p>}
       {[...new Set(data?.charts.flatMap((c) => c.warnings))].map((w) => <p class="quiet" key={w}>{w}</p>)}

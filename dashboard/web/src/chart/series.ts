@@ -3,9 +3,9 @@ import type { Chart, Charts, Line } from '../data'
 // Values over time, as charts and tables want them. Nothing here knows of the page.
 
 /** times of all values, in seconds. */
-export function times({ start, step, charts }: Charts): number[] {
+export function times({ start, step, end, charts }: Charts): number[] {
   const count = Math.max(0, ...charts.flatMap((c) => c.lines.map((l) => l.values.length)))
-  return Array.from({ length: count }, (_, i) => (start + i * step) / 1000)
+  return Array.from({ length: count }, (_, i) => Math.min(start + i * step, end || Infinity) / 1000)
 }
 
 /** shown are the first and the last moment that a chart shows: from when on anything is known, and at least five minutes. */
@@ -32,15 +32,19 @@ export function parts(values: ArrayLike<number | null | undefined>): number[][] 
   return out
 }
 
-/** at is the value at a place, or the last that there is. */
+/** at is the value at a place, or at the end of the chart. Unlike Line.values, it may be infinite. */
 export function at(l: Line, place: number | null): number | null {
-  if (place !== null) return l.values[place] ?? null
-  return l.values.filter((v) => v !== null).at(-1) ?? null
+  const i = place ?? l.values.length - 1
+  const sign = l.infinite?.[i]
+  return sign ? sign * Infinity : l.values[i] ?? null
 }
+
+/** latest is the place of the last value that there is, or -1. */
+export const latest = (l: Line): number => l.values.map((_, i) => at(l, i) !== null).lastIndexOf(true)
 
 /** bounds are the least and the greatest value. */
 export function bounds(l: Line): [number | null, number | null] {
-  const known = l.values.filter((v) => v !== null)
+  const known = l.values.map((_, i) => at(l, i)).filter((v) => v !== null)
   return known.length ? [known.reduce((a, b) => Math.min(a, b)), known.reduce((a, b) => Math.max(a, b))] : [null, null]
 }
 
@@ -51,7 +55,7 @@ export function moments(all: Charts, title: (c: Chart) => string): { rows: Momen
   const lines = all.charts.flatMap((c) => c.lines.map((l): [string, Line] => [[title(c), l.name].filter(Boolean).join(' '), l]))
   const rows = times(all).map((second, i) => {
     const row: Moment = { at: new Date(second * 1000).toISOString() }
-    for (const [name, l] of lines) row[name] = l.values[i] ?? null
+    for (const [name, l] of lines) row[name] = at(l, i)
     return row
   })
   return { rows: rows.reverse(), columns: [...new Set(lines.map(([name]) => name))] }

@@ -2,7 +2,6 @@ import type { JSX } from 'preact'
 import { useMemo } from 'preact/hooks'
 import { useAsked } from '../asked'
 import type { Health } from '../data'
-import { route } from '../route'
 
 type Values = (number | null)[]
 
@@ -15,9 +14,9 @@ const service = 'destination_service_namespace, destination_service_name'
 const rateOf = (metric: string) => `max by (${service}) (sum by (${service}, reporter) (rate(${metric}[1m])))`
 const path = '?' + new URLSearchParams({ expression: `${rateOf('istio_requests_total')} or ${rateOf('istio_tcp_sent_bytes_total')}`, since: '15m', coarse: '1' }).toString()
 
-/** useTrends returns each service's recent traffic, by NAMESPACE/NAME. It is null for a large mesh, and for a view of the past. */
+/** useTrends returns each service's recent traffic, by NAMESPACE/NAME. It is null for a large mesh. */
 export function useTrends(services: number): Map<string, Values> | null {
-  const wanted = services <= mostServices && !route.value.query['at']
+  const wanted = services <= mostServices
   const { data } = useAsked('query', path, refresh, wanted)
   const key = (labels: Record<string, string> | null) => `${labels?.['destination_service_namespace']}/${labels?.['destination_service_name']}`
   return useMemo(() => (wanted ? new Map(data?.charts[0]?.lines.map((l) => [key(l.labels), l.values])) : null), [data, wanted])

@@ -10,6 +10,7 @@ import { Table, type Shown } from '../table'
 import { known, language, t } from '../text'
 
 const spans = [1, 5, 10, 30, 60]
+const mostNamed = 10
 
 /** ChangesPage compares the moment that is shown with an earlier one. */
 export function ChangesPage() {
@@ -43,8 +44,9 @@ function List({ data }: { data: Changes }) {
   return (
     <>
       <p class="quiet">{t('changesOf', { from: moment(from, l), to: to ? moment(to, l) : t('untilNow') })}</p>
-      <Table name="changes" rows={data.items} columns={columns} id={(d) => JSON.stringify([d.kind, d.name, d.cluster])}
+      <Table name="changes" rows={data.items} columns={columns} id={(d) => JSON.stringify([d.kind, d.name, d.cluster, d.before, d.after])}
         text={(d) => [d.kind, known(d.kind), d.name, d.cluster, shown(d, d.before), shown(d, d.after)].join(' ')} empty={<Empty text={t('noChanges')} />} />
+      {data.missing && <p class="quiet">{t('changesMissing', { clusters: data.missing.slice(0, mostNamed).join(', ') + (data.missing.length > mostNamed ? ', …' : '') })}</p>}
       {data.rest > 0 && <p class="quiet">{t('moreLeft', { n: String(data.rest) })}</p>}
       <Command text={sh`isthmus diff --from ${from} ${option('--to', to ?? '')}`} />
     </>

@@ -3,10 +3,10 @@ import { useAsked } from '../asked'
 import { often } from '../chart/calls'
 import { Numbers } from '../chart/numbers'
 import { Plot } from '../chart/plot'
-import { at, bounds, place } from '../chart/series'
+import { at, bounds, latest, place, times } from '../chart/series'
 import type { Line, Metric, Pages } from '../data'
 import { once, type Failure } from '../feed'
-import { unknown } from '../format'
+import { moment, precise } from '../format'
 import { Command, Empty } from '../parts'
 import { choose, route } from '../route'
 import { sh } from '../shell'
@@ -70,15 +70,17 @@ function Wrong({ expression, failure }: { expression: string; failure: Failure }
 
 function Result({ data }: { data: Pages['query'] }) {
   const [chart] = data.charts
-  const number = new Intl.NumberFormat(language.value, { maximumSignificantDigits: 4 })
-  const say = (v: number | null) => (v === null ? unknown : number.format(v))
+  const say = (v: number | null) => precise(v, language.value)
+  const seconds = times(data)
+  const lastAt = (l: Line) => (latest(l) < 0 ? null : new Date(seconds[latest(l)]! * 1000).toISOString())
   if (!chart || chart.lines.length === 0) return <Empty text={t('noValues')} />
   const labels = [...new Set(chart.lines.flatMap((l) => Object.keys(l.labels ?? {})))].sort()
   const same = (name: string) => chart.lines.length > 1 && chart.lines.every((l) => l.labels?.[name] === chart.lines[0]!.labels?.[name])
   const columns: Shown<Line>[] = [
     ...(labels.length ? labels : ['']).map((name): Shown<Line> => ({ key: name || 'series', title: name || t('series'), minor: same(name), value: (l) => l.labels?.[name] ?? '' })),
     { key: 'least', title: t('least'), number: true, minor: true, value: (l) => bounds(l)[0], cell: (l) => say(bounds(l)[0]) },
-    { key: 'last', title: t('lastValue'), number: true, value: (l) => at(l, null), cell: (l) => say(at(l, null)) },
+    { key: 'last', title: t('lastValue'), number: true, value: (l) => at(l, latest(l)), cell: (l) => say(at(l, latest(l))) },
+    { key: 'lastAt', title: t('lastValueAt'), value: lastAt, cell: (l) => moment(lastAt(l), language.value) },
     { key: 'greatest', title: t('greatest'), number: true, minor: true, value: (l) => bounds(l)[1], cell: (l) => say(bounds(l)[1]) },
   ]
   return (

@@ -37,7 +37,7 @@ function Timeline({ rows }: { rows: Row[] }) {
     { key: 'time', title: t('changeTime'), value: (c) => Number(c.unixMs), cell: (c) => time(c.unixMs) },
     { key: 'cluster', title: t('cluster'), value: (c) => c.cluster },
     { key: 'change', title: t('changeAction'), value: (c) => c.kind === 'Workload' ? t(c.action === 'ADDED' ? 'rolloutStarted' : 'rolloutRemoved') : t(actions[c.action], { kind: c.kind }) },
-    { key: 'name', title: t('name'), value: (c) => c.name, cell: (c) => <Subject of={c} /> },
+    { key: 'name', title: t('name'), value: (c) => c.name, cell: (c) => <><Subject of={c} />{c.before !== c.after && <span class="quiet"> {c.before} → {c.after}</span>}</> },
   ]
   const table = (name: string, part: Row[]) => <Table name={name} rows={part} columns={columns} id={(c) => c.id} order="-time" empty={null} />
   if (rows.length === 0) return <p class="quiet">{t('noKnownChanges')}</p>

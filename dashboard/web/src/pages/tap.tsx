@@ -8,11 +8,12 @@ import { option, sh } from '../shell'
 import { Table, type Shown } from '../table'
 import { language, t, type Key } from '../text'
 
-/** Calls are kept in the page, the newest: nobody reads more. */
-const most = 200
+/** The page keeps so many of the newest requests, and the slowest of the older ones. */
+const [most, slowest] = [200, 20]
 
 const filters: [string, Key, string][] = [
-  ['from', 'from', 'storefront'], ['to', 'to', 'reviews.shop'], ['status', 'status', '5xx, 404'], ['method', 'method', 'GET'], ['path', 'path', '/'],
+  ['from', 'from', 'storefront'], ['to', 'to', 'reviews.shop'], ['status', 'status', '5xx'], ['method', 'method', 'GET'], ['path', 'path', '/'],
+  ['min', 'minDuration', '500ms'],
 ]
 
 interface Row extends Call { number: number; traced: boolean }
@@ -25,7 +26,9 @@ function taken(s: Seen, told: Tapped): Seen {
   const traced = new Set(told.traced ?? [])
   const rows = traced.size ? s.rows.map((r) => (traced.has(r.traceId) ? { ...r, traced: true } : r)) : s.rows
   const fresh = told.calls.map((c, i) => ({ ...c, number: s.count + i, traced: false })).reverse()
-  return { rows: [...fresh, ...rows].slice(0, most), count: s.count + told.calls.length, omitted: told.omitted, silent: { ...s.silent, ...told.silent }, failure: null, gone: false, open: true }
+  const all = [...fresh, ...rows]
+  const slow = all.slice(most).sort((a, b) => b.tookMs - a.tookMs).slice(0, slowest)
+  return { rows: [...all.slice(0, most), ...slow], count: s.count + told.calls.length, omitted: told.omitted, silent: { ...s.silent, ...told.silent }, failure: null, gone: false, open: true }
 }
 
 /** Tap shows calls as they happen. The stream is open only while somebody sees this. */
@@ -44,6 +47,7 @@ export function Tap() {
     e.preventDefault()
     choose(Object.fromEntries([...new FormData(e.currentTarget as HTMLFormElement)].map(([key, value]) => [key, String(value).trim()])))
   }
+  if (seen.failure?.code === 'no_past') return <Empty text={t('noPast')} />
   return (
     <>
       <form class="ask" onSubmit={ask} key={path}>
@@ -67,7 +71,7 @@ export function Tap() {
 function notes(s: Seen): string[] {
   const number = (n: number) => new Intl.NumberFormat(language.value).format(n)
   const out = Object.entries(s.silent).map(([cluster, why]) => t('silentCluster', { cluster, why }))
-  if (s.count > most) out.unshift(t('newest', { n: number(most) }))
+  if (s.count > most + slowest) out.unshift(t('newest', { n: number(most), slow: number(slowest) }))
   if (s.omitted > 0) out.push(t('omitted', { n: number(s.omitted) }))
   return out
 }
