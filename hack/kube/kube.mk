@@ -85,7 +85,7 @@ test-kube-database:
 	$(call lab-checks,-tags $(TIERS) -run '^TestDatabaseAcrossClusters$$')
 
 test-kube-incidents:
-	$(call lab-checks,-tags $(TIERS) -run '^TestIncidents$$')
+	$(call lab-checks,-tags $(TIERS) -run '^Test(DashboardWithPrometheus|Incidents)$$')
 
 test-kube-restrictive:
 	$(KUBE_CHECKS) -run '^TestRestrictive' -clusters 2 -restrictive

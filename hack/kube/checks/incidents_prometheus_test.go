@@ -35,7 +35,7 @@ spec:
   containers:
   - name: prometheus
     image: isthmus.local/prometheus:1
-    command: [/opt/prometheus, --config.file=/opt/config.yaml, --storage.tsdb.path=/tmp/data, --web.listen-address=127.0.0.1:9090]
+    command: [/opt/prometheus, --config.file=/opt/config.yaml, --storage.tsdb.path=/tmp/data]
 `
 
 // prometheus is a real one with the shipped alerts, which scrapes one cluster.
