@@ -98,6 +98,7 @@ export interface Changes {
     to: string | null;
     items: Difference[];
     rest: number;
+    missing?: string[];
 }
 
 // From view/chart.go
@@ -113,6 +114,7 @@ export interface Chart {
 export interface Charts {
     start: number;
     step: number;
+    end: number;
     charts: Chart[];
     spans?: string[];
 }
@@ -221,6 +223,7 @@ export interface Event {
     count: number;
     first: string;
     last: string;
+    gatewayUp?: boolean;
 }
 
 // From view/event.go
@@ -331,6 +334,7 @@ export interface Line {
     name: string;
     labels: Record<string, string> | null;
     values: (number | null)[];
+    infinite?: Record<number, number>;
 }
 
 // From view/federation.go
@@ -413,7 +417,6 @@ export interface MemberState {
 export interface Members {
     clusters: MemberState[];
     rotation: string;
-    target: string[];
 }
 
 // From view/chart.go
@@ -734,6 +737,7 @@ export interface Trace {
     began: string;
     tookMs: number;
     request: string;
+    path: string;
     from: string;
     spans: number;
     failed: number;
