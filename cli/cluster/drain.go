@@ -111,7 +111,8 @@ func (d *drainer) status(ctx context.Context) (s *adminrpc.DrainStatusResponse, 
 		if d.isWhole() {
 			s, err = d.client.DrainStatus(ctx, &adminrpc.DrainStatusRequest{})
 		} else {
-			s, err = d.client.ServiceDrainStatus(ctx, &adminrpc.ServiceDrainStatusRequest{Namespace: d.service.Namespace, Name: d.service.Name})
+			request := &adminrpc.ServiceDrainStatusRequest{Namespace: d.service.Namespace, Name: d.service.Name}
+			s, err = d.client.ServiceDrainStatus(ctx, request)
 		}
 		return err
 	})

@@ -118,11 +118,11 @@ func (d *drainDoc) addService(name mesh.ServiceName, last *adminrpc.DrainStatusR
 			s.idle = append(s.idle, line)
 		}
 		if f.GetStays() == "not-global" {
-			fix = fmt.Sprintf("to move the clients of the short name, annotate the Service with %s=true, and repeat the command", settings.Global.Key)
+			fix = "to move the short name's clients, annotate the Service with " + settings.Global.Key + "=true, and repeat the command"
 		}
 	}
 	for _, open := range d.Sessions {
-		s.stays = append(s.stays, fmt.Sprintf("%s has %d open TCP sessions, which stay until they close", terminal.Clean(open.Host), open.Open))
+		s.stays = append(s.stays, open.String())
 	}
 	err := unsafeMove(export)
 	if err == nil && len(s.stays) > 0 {

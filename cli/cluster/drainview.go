@@ -52,6 +52,11 @@ type drainSessionDoc struct {
 	Open uint64 `json:"open"`
 }
 
+// String describes the sessions.
+func (s drainSessionDoc) String() string {
+	return fmt.Sprintf("%s has %d open TCP sessions, which stay until they close", terminal.Clean(s.Host), s.Open)
+}
+
 const noReport = "no-report"
 
 // stayReasons explain why traffic does not leave a drained cluster.
@@ -155,7 +160,7 @@ func printDrainPreview(p *terminal.Printer, s *adminrpc.DrainStatusResponse) {
 		}
 	}
 	for _, host := range slices.Sorted(maps.Keys(s.GetSessions())) {
-		p.Printf("%s has %d open TCP sessions, which stay until they close\n", terminal.Clean(host), s.GetSessions()[host])
+		p.Printf("%s\n", drainSessionDoc{host, s.GetSessions()[host]})
 	}
 	if assumed := s.GetAssumed(); len(assumed) > 0 && s.GetService() == nil {
 		p.Printf("these clusters did not report their routes, which can pin more traffic: %s\n", hint.Several(assumed, mostNamed))

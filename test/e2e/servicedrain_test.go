@@ -100,7 +100,8 @@ func moveRatings(t *testing.T, d *demo) {
 func probeDrainedIngress(t *testing.T, d *demo) {
 	const probe = "import http.client, sys\n" +
 		"for path in 'ready', 'traffic':\n" +
-		"  try: c = http.client.HTTPConnection(sys.argv[1], timeout=10); c.request('GET', '/healthz/' + path); print(c.getresponse().status)\n" +
+		"  c = http.client.HTTPConnection(sys.argv[1], timeout=10)\n" +
+		"  try: c.request('GET', '/healthz/' + path); print(c.getresponse().status)\n" +
 		"  except OSError: print('down')"
 	address := topology.Component{Kind: topology.KindIngress}.Metrics()
 	await := func(want string) {

@@ -18,7 +18,8 @@ func TestDrainStatusHasOnlyTheViewersService(t *testing.T) {
 	if !v.filter(status.ProtoReflect()) || strings.Contains(status.String(), "vault") {
 		t.Errorf("the team gets %v", status)
 	}
-	if len(status.Flows) != 1 || status.Flows[0].Stays != "boundary" || status.Sessions[own] != 1 || len(status.Service.SharesPodsWith) != 1 {
+	if len(status.Flows) != 1 || status.Flows[0].Stays != "boundary" ||
+		status.Sessions[own] != 1 || len(status.Service.SharesPodsWith) != 1 {
 		t.Errorf("the team's own data is incomplete: %v", status)
 	}
 	if (view{Of("shop"), &adminrpc.ServiceDrainStatusRequest{}}).filter(status.ProtoReflect()) {

@@ -34,7 +34,8 @@ func export(name, annotations string) string {
 func TestAnnotationDrainsOnlyItsService(t *testing.T) {
 	e := newEast(t, export("web", `isthmus.dev/drain: "true"`))
 	for name, want := range map[mesh.ServiceName]bool{web: true, db: false} {
-		if got := e.state.Snapshot().Imports.At(name).Exporter("east").Drained; got != want || e.serviceStatus(t, name).GetDrained() != want {
+		got := e.state.Snapshot().Imports.At(name).Exporter("east").Drained
+		if got != want || e.serviceStatus(t, name).GetDrained() != want {
 			t.Errorf("%s: drained is not %t", name, want)
 		}
 	}
@@ -106,7 +107,8 @@ func TestPreviewForAPeerHasOnlyItsService(t *testing.T) {
 
 func TestPolicyGapsBetweenExporters(t *testing.T) {
 	policy := func(metadata, spec string) string {
-		return fmt.Sprintf("---\n{apiVersion: security.istio.io/v1, kind: AuthorizationPolicy, metadata: {%s}, spec: {%s}}\n", metadata, spec)
+		const format = "---\n{apiVersion: security.istio.io/v1, kind: AuthorizationPolicy, metadata: {%s}, spec: {%s}}\n"
+		return fmt.Sprintf(format, metadata, spec)
 	}
 	from := func(source string) string { return "rules: [{from: [{source: {" + source + "}}]}]" }
 	allow, deny := policy("name: allow", from("namespaces: [shop]")), policy("name: deny", "action: DENY, "+from("namespaces: [lab]"))

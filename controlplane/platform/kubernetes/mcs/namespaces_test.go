@@ -68,7 +68,9 @@ func TestNamespaceExportsItsServices(t *testing.T) {
 		_, err := l.exports.update(t.Context(), l.exports.get(web), func(e *mcsv1.ServiceExport) { e.Annotations[settings.ExportTo.Key] = "x" })
 		l.must(err)
 		db := mesh.ServiceName{Namespace: "shop", Name: "db"}
-		_, err = l.exports.update(t.Context(), l.exports.get(db), func(e *mcsv1.ServiceExport) { e.Annotations[settings.Drain.Key] = "true" })
+		_, err = l.exports.update(t.Context(), l.exports.get(db), func(e *mcsv1.ServiceExport) {
+			e.Annotations[settings.Drain.Key] = "true"
+		})
 		l.must(err)
 		l.must(l.services.api().Namespace("shop").Delete(t.Context(), "job", metav1.DeleteOptions{}))
 		l.put("Namespace", "", "shop", on+`"isthmus.dev/export-to": "north"`, "")

@@ -38,7 +38,8 @@ spec: {hosts: [web], tcp: [{match: [{sourceNamespace: bank}], route: [{destinati
 		l.send(route)
 		warnsAtAdmission(route)
 		warnsAtAdmission(export)
-		l.expectCondition("RoutesSkipped", "RestrictedInImporters", "VirtualService shop/canary spec.tcp[0].match[0]: importing clusters skip")
+		l.expectCondition("RoutesSkipped", "RestrictedInImporters",
+			"VirtualService shop/canary spec.tcp[0].match[0]: importing clusters skip")
 		l.send(mesh.SetObject{Name: backend.ID(), Value: backend.Value})
 		l.expectCondition("RoutesSkipped", "RestrictedInImporters", "Service shop/next is not exported")
 		l.send(mesh.SetObject{Name: route.Name})
