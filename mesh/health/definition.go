@@ -36,5 +36,6 @@ func Definitions() (all []Definition) {
 
 // IsAdvice reports whether the warnings of a check are advice. Those of an unknown check are not.
 func IsAdvice(id string) bool {
+	id, _, _ = strings.Cut(id, "/") // the rest names what it is about
 	return slices.ContainsFunc(Definitions(), func(d Definition) bool { return d.ID == id && d.Advice })
 }

@@ -13,7 +13,7 @@ func TestDefinitionsAreSortedAndUnique(t *testing.T) {
 }
 
 func TestOnlyDeclaredChecksAreAdvice(t *testing.T) {
-	for id, want := range map[string]bool{"recovery-file": true, "peers": false, "of-a-newer-release": false} {
+	for id, want := range map[string]bool{"recovery-file": true, "exporter-policies/shop": true, "peers": false, "of-a-newer-release": false} {
 		if got := IsAdvice(id); got != want {
 			t.Errorf("IsAdvice(%q) = %v, want %v", id, got, want)
 		}
