@@ -91,7 +91,7 @@ func moveRatings(t *testing.T, d *demo) {
 	awaitServedBy(t, d, "east", "ratings", "east")
 	awaitOutput(t, d, "east", drain, 0, "you can delete its pods in east")
 	for _, pod := range []string{"ratings-1", "ratings-2"} {
-		d.fault(t, "kill", "east/"+pod)
+		d.fault(t, "kill", "east/"+pod+"/app")
 	}
 	d.isthmus(t, "east", "service", "unexport", "ratings", "-n", "shop")
 	servedBy("west")
@@ -131,4 +131,15 @@ func probeDrainedIngress(t *testing.T, d *demo) {
 	restartWithoutControlPlane("200 503")
 	d.isthmus(t, "east", "cluster", "undrain")
 	await("200 200")
+}
+
+func TestServiceDrainFailsBesideAnOldImporter(t *testing.T) { // until: 10
+	d := upWithNorthFrom(t, buildRelease(t, previousRelease(t))).demo
+	d.isthmus(t, "north", "service", "unexport", "ratings", "-n", "shop")
+	awaitServedBy(t, d, "north", "ratings", "east")
+	awaitOutput(t, d, "east", "service drain ratings -n shop --yes", 1, "from north stays: the clients' cluster runs 0.8.0")
+	awaitServedBy(t, d, "east", "ratings", "west")
+	if got := d.call(t, "north", "ratings"+domain, "--count", "20"); got.ByCluster["east"] != 20 {
+		t.Errorf("north's clients have not stayed in east: %v", got)
+	}
 }
