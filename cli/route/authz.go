@@ -31,6 +31,15 @@ type authzDoc struct {
 	Caller   *string `json:"caller"` // null: without an identity
 	Workload string  `json:"workload"`
 	Port     uint32  `json:"port"`
+	// DryRun is the verdict of the dry-run policies alone; absent if the workload has none.
+	DryRun *dryRunDoc `json:"dryRun,omitempty"`
+}
+
+type dryRunDoc struct {
+	Allowed *bool   `json:"allowed"` // null: it cannot be decided
+	Rule    *string `json:"rule"`
+	Path    string  `json:"path"`
+	Reason  string  `json:"reason"`
 }
 
 func newAuthzCheck(g *command.Globals) *cobra.Command {
@@ -48,7 +57,8 @@ instance that matches.
 With --from outside or an IP address, the request comes to an ingress gateway, and --to is
 HOST[:PORT][/PATH].
 
-The exit code is 0 if the request is allowed and 77 if it is denied.`,
+Dry-run policies get a verdict of their own. The exit code follows the enforced policies: 0 if the
+request is allowed and 77 if it is denied.`,
 		Example: `  isthmus --context west authz check --from shop/storefront --to reviews.shop:8080/
   isthmus --context west authz check --from shop/caller@east --to reviews.shop:8080/admin --method DELETE`,
 		Args: cobra.NoArgs,
@@ -123,6 +133,12 @@ func docOfRuling(r *adminpb.AuthorizeResponse) authzDoc {
 	if line := r.GetLine(); line > 0 {
 		doc.Line = &line
 	}
+	if dry := r.GetDryRun(); dry != nil {
+		doc.DryRun = &dryRunDoc{Rule: terminal.Optional(dry.GetObject()), Path: dry.GetPath(), Reason: dry.GetReason()}
+		if dry.GetWorkload() != "" {
+			doc.DryRun.Allowed = new(dry.GetAllowed())
+		}
+	}
 	return doc
 }
 
@@ -148,5 +164,21 @@ func printRuling(p *terminal.Printer, doc authzDoc, from string) {
 	p.Printf("  %s\n", terminal.Clean(doc.Reason))
 	if doc.Rule != nil {
 		p.Printf("  by %s\n", terminal.Clean(originOf(explainStepDoc{Object: doc.Rule, Path: terminal.Optional(doc.Path), File: doc.File, Line: doc.Line})))
+	}
+	if doc.DryRun != nil {
+		printDryRun(p, doc.DryRun)
+	}
+}
+
+func printDryRun(p *terminal.Printer, doc *dryRunDoc) {
+	verdict := "unknown"
+	if doc.Allowed != nil && *doc.Allowed {
+		verdict = p.Paint(terminal.Green, "would be allowed")
+	} else if doc.Allowed != nil {
+		verdict = p.Paint(terminal.Yellow, "would be denied")
+	}
+	p.Printf("dry run: %s\n  %s\n", verdict, terminal.Clean(doc.Reason))
+	if doc.Rule != nil {
+		p.Printf("  by %s\n", terminal.Clean(originOf(explainStepDoc{Object: doc.Rule, Path: terminal.Optional(doc.Path)})))
 	}
 }

@@ -28,12 +28,23 @@ func (s *meshServer) Authorize(ctx context.Context, r *adminpb.AuthorizeRequest)
 	for _, h := range r.GetHeaders() {
 		check.Headers = append(check.Headers, explain.Header{Name: h.GetName(), Value: h.GetValue()})
 	}
-	ruled, err := explain.MayCall(explain.Mesh{Snapshot: snapshot, Plan: s.config.Proxies.Plan().Step(snapshot)}, check)
+	m := explain.Mesh{Snapshot: snapshot, Plan: s.config.Proxies.Plan().Step(snapshot)}
+	ruled, err := explain.MayCall(m, check)
 	if err != nil {
 		return nil, asStatus(err)
 	}
+	out := wireRuling(ruled)
+	if dry, err := explain.DryRun(m, check); err != nil { // the enforced verdict stands; without a workload, this one is unknown
+		out.DryRun = &adminpb.AuthorizeResponse{Reason: err.Error()}
+	} else if dry != nil {
+		out.DryRun = wireRuling(dry)
+	}
+	return out, nil
+}
+
+func wireRuling(ruled *explain.Ruled) *adminpb.AuthorizeResponse {
 	return &adminpb.AuthorizeResponse{
 		Allowed: ruled.Allowed, Object: ruled.Origin.Object, Path: ruled.Origin.Path, File: ruled.Origin.File, Line: int32(ruled.Origin.Line),
 		Reason: ruled.Reason, Caller: ruled.Caller, Workload: ruled.Workload.Name + "." + ruled.Workload.Namespace, Port: ruled.Port,
-	}, nil
+	}
 }

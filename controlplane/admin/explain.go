@@ -62,11 +62,15 @@ func (s *meshServer) Explain(ctx context.Context, request *adminpb.ExplainReques
 
 // changed is the mesh as it is, and as it would be.
 func (s *meshServer) changed(ctx context.Context, wire []*adminpb.ExplainChange, namespace string) (before, after explain.Mesh, err error) {
-	state, plan := s.config.State.Folded(), s.config.Proxies.Plan()
 	changes, err := changesOf(wire)
 	if err != nil {
 		return before, after, asStatus(err)
 	}
+	return s.simulate(ctx, changes, namespace)
+}
+
+func (s *meshServer) simulate(ctx context.Context, changes []explain.Change, namespace string) (before, after explain.Mesh, err error) {
+	state, plan := s.config.State.Folded(), s.config.Proxies.Plan()
 	objects, err := s.stored(ctx, explain.Objects(changes))
 	if err != nil {
 		return before, after, err

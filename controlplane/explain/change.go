@@ -49,6 +49,8 @@ type Change struct {
 	W      uint32
 	// Content of a File. It is the caller's to read.
 	Content []byte
+	// Enforce applies the dry-run policies of a File as if they had no such annotation.
+	Enforce bool
 }
 
 func wrong(text, why string) error {

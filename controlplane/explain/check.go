@@ -6,9 +6,13 @@ import (
 	"fmt"
 	"net/netip"
 	"slices"
+	"strings"
 
+	"isthmus.dev/isthmus/config"
+	"isthmus.dev/isthmus/controlplane/translate/build"
 	"isthmus.dev/isthmus/internal/hint"
 	"isthmus.dev/isthmus/mesh"
+	"isthmus.dev/isthmus/rule"
 )
 
 // Check is the question whether a workload of this cluster lets a caller in. Nothing is asked of how the caller gets there.
@@ -28,6 +32,11 @@ type Check struct {
 	Headers      []Header
 	// Claims are those of a token that the request brings along, rightly signed; nil: it has none.
 	Claims map[string]any
+	// AnyRequest asks about all requests of the caller, from any address. The result is then allowed unless all are denied.
+	AnyRequest bool
+	// TCP says that the caller sends no HTTP, which matters on a port whose protocol is detected.
+	TCP    bool
+	dryRun bool // see [caller]
 }
 
 // Ruled is the answer to a [Check].
@@ -40,6 +49,24 @@ type Ruled struct {
 	Caller   string
 	Workload mesh.WorkloadName
 	Port     uint32
+	// Conditions are the rules by which only some requests pass, for [Check.AnyRequest].
+	Conditions []Condition
+}
+
+// DryRun answers a check by the dry-run policies alone, as the sidecar evaluates them. It returns nil if none applies.
+func DryRun(m Mesh, c Check) (*Ruled, error) {
+	c.dryRun = true
+	out, err := MayCall(m, c)
+	if err != nil {
+		return nil, err
+	}
+	if w := m.Snapshot.Workloads.At(out.Workload); w != nil && slices.ContainsFunc(build.Guard(m.Snapshot, w).Said, isDryRun) {
+		return out, nil
+	}
+	if c.Outside && !out.Allowed && strings.HasPrefix(out.Origin.Object, config.KindAuthorizationPolicy) { // by a policy of the server behind the gateway
+		return out, nil
+	}
+	return nil, nil
 }
 
 // MayCall answers a check, by the configuration that the workload's sidecar has.
@@ -60,7 +87,9 @@ func MayCall(m Mesh, c Check) (*Ruled, error) {
 		return nil, err
 	}
 	p, err := served(m, w, c.Port)
-	if err != nil {
+	if err != nil && c.AnyRequest { // a workload without a Service is called by its address
+		p = servedPort{number: c.Port}
+	} else if err != nil {
 		return nil, err
 	}
 	out := &Ruled{Workload: w.Name, Port: p.number}
@@ -72,7 +101,10 @@ func MayCall(m Mesh, c Check) (*Ruled, error) {
 		}
 	}
 	server := netip.AddrPortFrom(addressLike(w, c.Address), uint16(p.number))
-	at := caller{identity: out.Caller, server: server, address: c.Address, http: p.carriesHTTP(m)}
+	at := caller{identity: out.Caller, server: server, address: c.Address, http: p.carriesHTTP(m) && !c.TCP, dryRun: c.dryRun}
+	if c.AnyRequest {
+		at.conditions = &out.Conditions
+	}
 	switch {
 	case out.Caller == "":
 	case cmp.Or(c.Cluster, trust.Self) == trust.Self:
@@ -87,7 +119,14 @@ func MayCall(m Mesh, c Check) (*Ruled, error) {
 		return nil, fmt.Errorf("inbound configuration of %s: %w", w.Name, err)
 	}
 	out.Allowed, out.Origin, out.Reason = r.allowed, r.origin, r.reason
+	if len(out.Conditions) > 0 && r.allowed {
+		out.Origin = decisive(m, w, at, ruling{allowed: true, policy: out.Conditions[0].Rule})
+	}
 	return out, nil
+}
+
+func isDryRun(a *rule.Access) bool {
+	return a.Effect == rule.DryRunAdmit || a.Effect == rule.DryRunRefuse
 }
 
 func alone() error {

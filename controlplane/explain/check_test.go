@@ -201,3 +201,31 @@ func TestCheckJudgesTheNormalizedPath(t *testing.T) {
 		}
 	}
 }
+
+func TestDryRunHasItsOwnVerdict(t *testing.T) {
+	const policy = "---\napiVersion: security.istio.io/v1\nkind: AuthorizationPolicy\n" +
+		"metadata: {name: %s, namespace: shop, annotations: {istio.io/dry-run: '%t'}}\n" +
+		"spec: {action: %s, rules: [{from: [{source: {serviceAccounts: [shop/%s]}}]}]}\n"
+	enforced := fmt.Sprintf(policy, "enforced", false, "ALLOW", "caller")
+	for _, c := range []struct{ dry, want string }{
+		{"", "none"},
+		{fmt.Sprintf(policy, "dry", true, "ALLOW", "caller"), "true AuthorizationPolicy shop/dry"},
+		{fmt.Sprintf(policy, "dry", true, "ALLOW", "other"), "false AuthorizationPolicy shop/dry"},
+		{fmt.Sprintf(policy, "dry", true, "DENY", "caller"), "false AuthorizationPolicy shop/dry"},
+		{fmt.Sprintf(policy, "dry", true, "DENY", "other"), "true "},
+	} {
+		s := east(t).Apply(applied(t, enforced+c.dry)...).Snapshot()
+		m, check := explain.Mesh{Snapshot: s, Plan: lazyPlan(s)}, checking(t, "shop/caller GET ratings-1/")
+		if got, err := explain.MayCall(m, check); err != nil || !got.Allowed {
+			t.Errorf("a dry run changed the enforced verdict: %+v, %v\n%s", got, err, c.dry)
+		}
+		dry, err := explain.DryRun(m, check)
+		got := "none"
+		if dry != nil {
+			got = fmt.Sprint(dry.Allowed, " ", dry.Origin.Object)
+		}
+		if err != nil || got != c.want {
+			t.Errorf("got %q (%v), want %q for\n%s", got, err, c.want, c.dry)
+		}
+	}
+}

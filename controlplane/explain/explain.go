@@ -37,6 +37,7 @@ type Call struct {
 	Headers      []Header
 	// Claims are those of a token that it brings along, rightly signed; nil: none.
 	Claims map[string]any
+	dryRun bool // see [caller]
 }
 
 // Header is one line.

@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	listenerv3 "github.com/envoyproxy/go-control-plane/envoy/config/listener/v3"
+	configrbacv3 "github.com/envoyproxy/go-control-plane/envoy/config/rbac/v3"
 	routev3 "github.com/envoyproxy/go-control-plane/envoy/config/route/v3"
 	chainv3 "github.com/envoyproxy/go-control-plane/envoy/extensions/filters/http/filter_chain/v3"
 	httprbacv3 "github.com/envoyproxy/go-control-plane/envoy/extensions/filters/http/rbac/v3"
@@ -107,7 +108,7 @@ func (q *question) ask(p picked, protected bool) (ruling, error) {
 	}
 	c := caller{
 		server: p.server.address, address: addressLike(q.caller, p.server.address.Addr()),
-		request: newRequest(q.call, q.authority()), http: p.target.http, claims: q.call.Claims,
+		request: newRequest(q.call, q.authority()), http: p.target.http, claims: q.call.Claims, dryRun: q.call.dryRun,
 	}
 	if d := q.door; d != nil {
 		if c.behind, c.client = true, d.caller; d.claims != nil && !d.kept {
@@ -151,7 +152,10 @@ func enter(m Mesh, w *mesh.Workload, c caller) (ruling, error) {
 	if err == nil && r.allowed {
 		r, err = inspected(state, chain, c, r)
 	}
-	r.origin, r.reason = decisive(m, w, r), r.says()
+	if c.conditions != nil && r.asks != "" {
+		*c.conditions = append(*c.conditions, Condition{Rule: "external authorization by " + r.asks, Denies: true, Matches: r.asks})
+	}
+	r.origin, r.reason = decisive(m, w, c, r), r.says()
 	return r, err
 }
 
@@ -201,7 +205,7 @@ func handshake(state xds.State, chain *listenerv3.FilterChain, c caller) (ruling
 
 // decisive says where the rule is written by which a call was judged. Where none lets it in, the first object counts that lets
 // anybody in.
-func decisive(m Mesh, w *mesh.Workload, r ruling) Origin {
+func decisive(m Mesh, w *mesh.Workload, c caller, r ruling) Origin {
 	guard := build.Guard(m.Snapshot, w)
 	for _, a := range guard.Said {
 		for i := range a.Rules {
@@ -210,7 +214,11 @@ func decisive(m Mesh, w *mesh.Workload, r ruling) Origin {
 			}
 		}
 	}
-	if admit := guard.Of(rule.Admit); r.policy == "" && !r.allowed && len(admit) > 0 {
+	admit := guard.Of(rule.Admit)
+	if c.dryRun {
+		admit = guard.Of(rule.DryRunAdmit)
+	}
+	if r.policy == "" && !r.allowed && len(admit) > 0 {
 		return originOf(admit[0].Origin)
 	}
 	return Origin{}
@@ -219,6 +227,9 @@ func decisive(m Mesh, w *mesh.Workload, r ruling) Origin {
 // filters runs the call through the RBAC filters of a chain, in order; the first that refuses ends it.
 func filters(state xds.State, chain *listenerv3.FilterChain, c caller) (ruling, error) {
 	out := ruling{allowed: true, reason: "no policy restricts this workload's clients"}
+	if c.dryRun {
+		out.reason = "no dry-run policy denies " + c.name()
+	}
 	for _, f := range chain.GetFilters() {
 		m, err := f.GetTypedConfig().UnmarshalNew()
 		if err != nil {
@@ -229,7 +240,7 @@ func filters(state xds.State, chain *listenerv3.FilterChain, c caller) (ruling, 
 			if m.GetMatcher() != nil {
 				return ruling{}, unknown("an RBAC matcher", m)
 			}
-			out, err = judge(m.GetRules(), c, out)
+			out, err = judge(c.rulesOf(m), c, out)
 		case *hcmv3.HttpConnectionManager:
 			out, err = httpFilters(state, m, c, out)
 		}
@@ -277,7 +288,7 @@ func httpFilters(state xds.State, m *hcmv3.HttpConnectionManager, c caller, out 
 		if rules.GetMatcher() != nil {
 			return ruling{}, unknown("an RBAC matcher", rules)
 		}
-		if out, err = judge(rules.GetRules(), c, out); err != nil || !out.allowed {
+		if out, err = judge(c.rulesOf(rules), c, out); err != nil || !out.allowed {
 			return out, err
 		}
 	}
@@ -314,4 +325,21 @@ type caller struct {
 	client netip.Addr
 	// claims are those of the token that it brings along; once the server's sidecar has looked, of one that it has verified.
 	claims map[string]any
+	// dryRun has the dry-run policies judge, in place of the enforced ones.
+	dryRun bool
+	// conditions is set if the caller stands for all of its requests, and collects the rules that match only some.
+	conditions *[]Condition
+}
+
+// rbacFilter is the configuration of an HTTP or network RBAC filter.
+type rbacFilter interface {
+	GetRules() *configrbacv3.RBAC
+	GetShadowRules() *configrbacv3.RBAC
+}
+
+func (c caller) rulesOf(f rbacFilter) *configrbacv3.RBAC {
+	if c.dryRun {
+		return f.GetShadowRules()
+	}
+	return f.GetRules()
 }

@@ -201,6 +201,7 @@ func shows(s *rule.Server) string {
 func (q *question) admit(e *entry) (bool, error) {
 	d := q.door
 	c := caller{server: netip.AddrPortFrom(d.workload.Address, uint16(d.server.Port)), address: d.caller, behind: true, client: d.caller, http: e.http != nil, claims: q.call.Claims}
+	c.dryRun = q.call.dryRun
 	if d.server.Encrypted() {
 		c.sni = string(q.out.Host)
 	}
@@ -230,7 +231,7 @@ func (q *question) admit(e *entry) (bool, error) {
 	if !r.allowed {
 		decision, q.out.Verdict = "refused", Refused
 	}
-	q.step(Authorization, decisive(q.Mesh, d.workload, r), nil, decision, "the gateway: "+r.says())
+	q.step(Authorization, decisive(q.Mesh, d.workload, c, r), nil, decision, "the gateway: "+r.says())
 	return r.allowed, nil
 }
 
@@ -302,7 +303,7 @@ func mayEnter(m Mesh, c Check) (*Ruled, error) {
 	if c.Address.IsValid() {
 		from = c.Address.String()
 	}
-	a, err := Explain(m, Call{From: from, Host: c.To, Port: c.Port, Path: c.Path, Method: c.Method, Headers: c.Headers, Claims: c.Claims})
+	a, err := Explain(m, Call{From: from, Host: c.To, Port: c.Port, Path: c.Path, Method: c.Method, Headers: c.Headers, Claims: c.Claims, dryRun: c.dryRun})
 	if err != nil {
 		return nil, err
 	}

@@ -27,9 +27,12 @@ func judge(rules *rbacv3.RBAC, c caller, so ruling) (ruling, error) {
 	if rules == nil || rules.GetAction() == rbacv3.RBAC_LOG {
 		return so, nil
 	}
+	var undecided []Condition
 	for _, name := range slices.Sorted(maps.Keys(rules.GetPolicies())) {
-		ok, err := policyMatches(rules.GetPolicies()[name], c)
-		if err != nil {
+		ok, err := policyMatches(rules.GetPolicies()[name], c.seenBy(name))
+		if errors.Is(err, errUndecided) {
+			undecided = append(undecided, conditionOf(rules, name, c))
+		} else if err != nil {
 			return ruling{}, fmt.Errorf("policy %s: %w", name, err)
 		}
 		if ok {
@@ -47,7 +50,10 @@ func judge(rules *rbacv3.RBAC, c caller, so ruling) (ruling, error) {
 			return so, nil
 		}
 	}
-	if rules.GetAction() == rbacv3.RBAC_DENY {
+	if len(undecided) > 0 {
+		*c.conditions = append(*c.conditions, undecided...)
+	}
+	if len(undecided) > 0 || rules.GetAction() == rbacv3.RBAC_DENY {
 		return so, nil
 	}
 	names := slices.Sorted(maps.Keys(rules.GetPolicies()))
@@ -61,34 +67,41 @@ func policyMatches(p *rbacv3.Policy, c caller) (bool, error) {
 	if p.GetCondition() != nil || p.GetCheckedCondition() != nil {
 		return false, unknown("a condition of a policy", p.GetCondition())
 	}
-	ok, err := anyOf(p.GetPermissions(), c, permits)
-	if err != nil || !ok {
-		return false, err
-	}
-	return anyOf(p.GetPrincipals(), c, means)
+	return allOf([]func() (bool, error){
+		func() (bool, error) { return anyOf(p.GetPermissions(), c, permits) },
+		func() (bool, error) { return anyOf(p.GetPrincipals(), c, means) },
+	}, c, func(part func() (bool, error), _ caller) (bool, error) { return part() })
 }
 
 // anyOf is OR, allOf AND.
 func anyOf[R any](rules []R, c caller, holds func(R, caller) (bool, error)) (bool, error) {
-	for _, r := range rules {
-		if ok, err := holds(r, c); ok || err != nil {
-			return ok, err
-		}
-	}
-	return false, nil
+	return decide(true, rules, c, holds)
 }
 
 func allOf[R any](rules []R, c caller, holds func(R, caller) (bool, error)) (bool, error) {
+	return decide(false, rules, c, holds)
+}
+
+// decide returns decisive if any rule does. Otherwise, one undecided rule leaves the result undecided.
+func decide[R any](decisive bool, rules []R, c caller, holds func(R, caller) (bool, error)) (_ bool, undecided error) {
 	for _, r := range rules {
-		if ok, err := holds(r, c); !ok || err != nil {
+		switch ok, err := holds(r, c); {
+		case errors.Is(err, errUndecided):
+			undecided = err
+		case err != nil:
 			return false, err
+		case ok == decisive:
+			return decisive, nil
 		}
 	}
-	return true, nil
+	return !decisive && undecided == nil, undecided
 }
 
 // permits tells whether a permission is for what is called.
 func permits(p *rbacv3.Permission, c caller) (bool, error) {
+	if c.conditions != nil && permissionVaries(p, c) {
+		return false, errUndecided
+	}
 	switch r := p.GetRule().(type) {
 	case *rbacv3.Permission_Any:
 		return r.Any, nil
@@ -144,6 +157,9 @@ func (c caller) forwarded() netip.Addr {
 
 // means tells whether a principal is the caller.
 func means(p *rbacv3.Principal, c caller) (bool, error) {
+	if c.conditions != nil && principalVaries(p) {
+		return false, errUndecided
+	}
 	switch r := p.GetIdentifier().(type) {
 	case *rbacv3.Principal_Any:
 		return r.Any, nil

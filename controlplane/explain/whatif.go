@@ -154,8 +154,8 @@ func zone(s *world.Snapshot, cluster mesh.ClusterName, zone string) ([]mesh.Upda
 	return out, nil
 }
 
-// applied are the objects of a file; later changes see them among objects.
-func (c Change) applied(namespace string, settings *rule.Mesh, objects map[mesh.ObjectName]config.Object) ([]mesh.Update, error) {
+// Read decodes the objects of a File.
+func (c Change) Read(namespace string, settings *rule.Mesh) ([]config.Object, error) {
 	file := config.File{Name: c.A, Data: c.Content, ClusterDomain: settings.Domain(), IPStack: settings.Stack()}
 	read, findings := config.Decode([]config.File{file}, namespace)
 	for _, f := range findings {
@@ -163,12 +163,30 @@ func (c Change) applied(namespace string, settings *rule.Mesh, objects map[mesh.
 			return nil, hint.Wrap(hint.Code(fmt.Errorf("%s:%d: %s: %s", f.File, f.Line, f.Object, f.Message), CodeRefused), f.Fix)
 		}
 	}
+	return read, nil
+}
+
+// applied are the objects of a file; later changes see them among objects.
+func (c Change) applied(namespace string, settings *rule.Mesh, objects map[mesh.ObjectName]config.Object) ([]mesh.Update, error) {
+	read, err := c.Read(namespace, settings)
 	var out []mesh.Update
 	for _, o := range read {
-		out = append(out, updateOf(o))
-		objects[o.ID()] = o
+		update := updateOf(o)
+		set, _ := update.(mesh.SetObject)
+		switch compiled, _ := set.Value.(*rule.Object); {
+		case compiled == nil:
+		case compiled.Mesh != nil && settings != nil: // the platform decides these, and not the object
+			m := compiled.Mesh
+			m.Open, m.ClusterDomain, m.IPStack = settings.Open, settings.ClusterDomain, settings.IPStack
+			m.Localities.SpreadZones = settings.Localities.SpreadZones
+		case c.Enforce && compiled.Access != nil && compiled.Access.Effect == rule.DryRunAdmit:
+			compiled.Access.Effect = rule.Admit
+		case c.Enforce && compiled.Access != nil && compiled.Access.Effect == rule.DryRunRefuse:
+			compiled.Access.Effect = rule.Refuse
+		}
+		out, objects[o.ID()] = append(out, update), o
 	}
-	return out, nil
+	return out, err
 }
 
 // updateOf is what an object of the registry means to the owner. A new workload is taken to be ready.
