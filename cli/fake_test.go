@@ -375,7 +375,18 @@ func (f *fake) Explain(_ context.Context, request *adminpb.ExplainRequest) (*adm
 		}}, nil
 }
 
-func (f *fake) Forecast(context.Context, *adminpb.ForecastRequest) (*adminpb.ForecastResponse, error) {
+func (f *fake) Forecast(_ context.Context, request *adminpb.ForecastRequest) (*adminpb.ForecastResponse, error) {
+	if len(request.GetChanges()[0].GetYaml()) > 0 {
+		return &adminpb.ForecastResponse{Access: &adminpb.AccessForecast{
+			OnlyPolicies: true, DryRuns: []string{"AuthorizationPolicy shop/least"},
+			Denials: []*adminpb.ForecastDenial{{
+				Cluster: "west", Client: "plaintext", Destination: "shop/ratings", Calls: 60, Extent: "some",
+				Reason: "requests that match shop/least:spec.rules[0]",
+			}},
+			Periods: []*adminpb.ForecastPeriod{{Cluster: "west", SpanMs: 90_400}},
+			Notes:   []*adminpb.ForecastNote{{Cluster: "north", Namespace: "shop", Code: "hidden", Text: "Not checked."}},
+		}}, nil
+	}
 	return &adminpb.ForecastResponse{Unserved: []string{"ledger.shop.svc.clusterset.local"}, Edges: []*adminpb.ForecastEdge{
 		{Namespace: "shop", Workload: "web", Host: "reviews.shop.svc.clusterset.local", Cluster: "north", Before: 10}, {Namespace: "shop", Workload: "web", Host: "reviews.shop.svc.clusterset.local", Cluster: "west", After: 10},
 		{Namespace: "shop", Workload: "web", Host: "ledger.shop.svc.clusterset.local", Before: 0, After: 1},

@@ -12,7 +12,7 @@ import (
 var observerGrantFields = fieldTable([]field{
 	{path: "spec.clusters", note: "Names of the member clusters that receive access.", test: "federation/observe TestSight"},
 	{path: "spec.namespaces", note: "The namespaces whose telemetry the listed clusters can see. `\"*\"` means all.", test: "federation/observe TestSight"},
-	{path: "spec.include", values: []string{"services", "callers", "traces"}, standard: "services", note: "`services`: request count, status, causes of failures and latency of each service, exported or not, and the names and times of its route, policy and rollout changes. `callers`: also which clusters call it. `traces`: also the spans of individual requests, the failures that the namespaces' clients see and, with `callers`, which workloads call it.", test: "federation/observe TestSight"},
+	{path: "spec.include", values: []string{"services", "callers", "traces"}, standard: "services", note: "`services`: request count, status, causes of failures and latency of each service, exported or not, and the names and times of its route, policy and rollout changes. `callers`: also which clusters call it. `traces`: also the spans of individual requests, the failures that the namespaces' clients see and, with `callers`, which workloads call it. Both together also let `whatif` read each workload's clients, labels, ports and policy names.", test: "federation/observe TestSight"},
 })
 
 // maxObservers bounds the lists of an ObserverGrant.

@@ -2,6 +2,7 @@ package controlplane
 
 import (
 	"context"
+	"time"
 
 	"isthmus.dev/isthmus/config"
 	"isthmus.dev/isthmus/controlplane/admin"
@@ -43,7 +44,7 @@ func newPeers(c Config, cluster platform.Cluster, stored *federation.State, loca
 		RootIssuer: c.rootIssuer(settings), RootCertificateLifetime: c.RootCertificateLifetime,
 		HubPorts: c.HubPorts, KeepsTunnels: func(ctx context.Context) error { return settings.RaiseFormat(ctx, dataformat.Tunnels) },
 		ReportChanges: newReporter(local, c.DashboardURL).For,
-		ListClients:   inspection.Member{Snapshot: state.Snapshot, Window: telemetry.Metrics.Window}.ListClients,
+		ListClients:   inspection.Member{Snapshot: state.Snapshot, Window: telemetry.Metrics.Window, Started: time.Now()}.ListClients,
 		IstioRoots: func() ([][]byte, bool) {
 			s := state.Snapshot()
 			if s.Mesh == nil || s.Mesh.Istio == nil {

@@ -3,6 +3,7 @@ package controlplane
 import (
 	"time"
 
+	"isthmus.dev/isthmus/controlplane/admin"
 	"isthmus.dev/isthmus/controlplane/admin/inspection"
 	"isthmus.dev/isthmus/controlplane/platform"
 	"isthmus.dev/isthmus/controlplane/telemetry/history"
@@ -11,12 +12,13 @@ import (
 )
 
 // newInspection builds the part that describes workloads, gateways and access to services.
-func newInspection(local *observability.Cluster, core *federation.Core, settings platform.Settings) *inspection.Server {
+func newInspection(local *observability.Cluster, core *federation.Core, settings platform.Settings, inspect admin.Inspect,
+) *inspection.Server {
 	return &inspection.Server{
 		Snapshot: local.State.Snapshot, Plan: local.Proxies.XDS.Plan, Window: local.Telemetry.Metrics.Window,
 		Proxies: local.Proxies.Proxies, Get: settings.Objects.Get, Ask: core.AskClients, Started: time.Now(),
-		History: local.Telemetry.Queries().History,
 		Changes: newCollector(local, core).Collect,
+		History: local.Telemetry.Queries().History, Inspect: inspect,
 	}
 }
 

@@ -147,7 +147,7 @@ func (l *leader) newAdmin() *admin.Server {
 		Secrets:        l.secrets,
 		Gateways:       newGateways(l.Config, l.cluster, l.core),
 		Drain:          l.drain,
-		Inspection:     newInspection(l.local, l.core, l.settings),
+		Inspection:     newInspection(l.local, l.core, l.settings, l.inspect()),
 		Roots:          admin.Roots{Peers: l.core},
 		Transfer:       l.core.Transfer(),
 		Restores:       newRestores(l.local, l.core),

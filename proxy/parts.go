@@ -117,7 +117,7 @@ func (a *Agent) newReporter(link *transport.Uplink) health.Reporter {
 	if a.secrets != nil {
 		shared = append(shared, a.secrets.Report)
 	}
-	inspector := envoy.Inspector{Admin: a.envoy.Admin, Levels: loglevel.From(a.cfg.Log)}
+	inspector := envoy.Inspector{Admin: a.envoy.Admin, Levels: loglevel.From(a.cfg.Log), Received: a.telemetry.Received}
 	return health.Reporter{
 		Monitor: a.health,
 		Uplink:  link,

@@ -81,10 +81,16 @@ func serviceAccess(ctx context.Context, g *command.Globals, r *adminrpc.ServiceA
 	return access, nil
 }
 
-// printSuggestion prints the policy in every format. JSON has no comments, so its notes go to stderr.
+// printSuggestion prints the policy in every format. Gaps also go to stderr, because the policy is often piped to kubectl. JSON has no
+// comments, so all its notes do.
 func printSuggestion(p *terminal.Printer, access *adminrpc.ServiceAccessResponse) error {
 	if p.Format != terminal.JSON && p.Format != terminal.Name {
 		p.Printf("%s", access.GetPolicyYaml())
+		for _, n := range access.GetNotes() {
+			if n.GetGap() {
+				p.Progressf("warning: %s", terminal.Clean(n.GetText()))
+			}
+		}
 		return nil
 	}
 	var policy map[string]any

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"regexp"
+	"slices"
 	"strings"
 	"time"
 
@@ -24,6 +25,7 @@ type forecastDoc struct {
 	Unserved []string             `json:"unserved"` // hosts that nobody would answer
 	Refused  []forecastRefusedDoc `json:"refused"`
 	Carried  command.Carried      `json:"carried,omitempty"` // members that would lose a hub
+	Access   *accessDoc           `json:"access,omitempty"`  // for files with policies
 }
 
 type forecastEdgeDoc struct {
@@ -56,7 +58,7 @@ func newWhatIf(g *command.Globals) *cobra.Command {
 	var factor float64
 	c := &cobra.Command{
 		Use:   "whatif --if CHANGE",
-		Short: "Predict how a change or failure would shift current traffic",
+		Short: "Predict which traffic a change or failure would shift or deny",
 		Long: `Predicts from measured request rates which clusters would get more load after a change, which
 hosts would have no endpoints, and which requests would be denied.
 
@@ -64,17 +66,21 @@ FACTOR is a cluster's total load after the change, divided by its load before. T
 only this cluster's requests; run it in other clusters for theirs. Open connections and streams are
 shown where they would go once their clients reconnect.
 
+For a file with an AuthorizationPolicy, a PeerAuthentication or REGISTRY_ONLY, it lists the recent
+clients that would be denied. It checks this cluster, and each exporter that shows its clients, as
+if the file were applied there too. A dry-run policy is judged as if it were enforced.
+
 --if is repeatable and accepts:
   cluster:NAME=gone       gateway:CLUSTER=gone     zone:CLUSTER/ZONE=gone   workload:NS/NAME=gone
   link:A-B=cut            evict:NAME               file:PATH                weight:NS/ROUTE:SUBSET=W
   cluster:NAME=drained`,
-		Example: "  isthmus --context east whatif --if cluster:north=gone",
+		Example: "  isthmus --context east whatif --if cluster:north=gone\n  isthmus --context west whatif --if file:policy.yaml -n shop",
 		Args:    cobra.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error {
 			if !g.At.IsZero() {
 				return hint.Wrap(exit.Usagef("whatif does not support --at"), "omit --at, or explain a past request with 'isthmus explain route --at TIME'")
 			}
-			if err := command.CheckWindow(window); err != nil {
+			if err := command.CheckWindow(window); err != nil && c.Flags().Changed("window") {
 				return err
 			}
 			read, err := readChanges(g, changes)
@@ -89,6 +95,10 @@ shown where they would go once their clients reconnect.
 				if r.GetRest() > 0 {
 					g.Printer.Progressf("showing the busiest routes; %d more not shown", r.GetRest())
 				}
+				// until: 10
+				if r.GetAccess() == nil && slices.ContainsFunc(changes, func(c string) bool { return strings.HasPrefix(c, "file:") }) {
+					g.Printer.Progressf("warning: this control plane does not check which clients a policy would deny; upgrade it")
+				}
 				doc, lost := docOfForecast(r, factor), lostGateways(changes)
 				if len(lost) > 0 {
 					if doc.Carried, err = command.CarriedBy(ctx, cp.Federation, lost...); err != nil {
@@ -96,7 +106,16 @@ shown where they would go once their clients reconnect.
 					}
 				}
 				return g.Printer.Print(terminal.View{Doc: doc, Names: doc.Unserved, Text: func(p *terminal.Printer) {
-					printForecast(p, doc, factor)
+					switch {
+					case doc.Access == nil:
+						printForecast(p, doc, factor)
+					case r.GetAccess().GetOnlyPolicies():
+						printAccess(p, doc.Access)
+					default:
+						printForecast(p, doc, factor)
+						p.Printf("\n")
+						printAccess(p, doc.Access)
+					}
 					for _, line := range doc.Carried.Lines(lost...) {
 						p.Printf("%s\n", line)
 					}
@@ -105,7 +124,7 @@ shown where they would go once their clients reconnect.
 		},
 	}
 	c.Flags().StringArrayVar(&changes, "if", nil, "change to simulate; repeatable")
-	c.Flags().DurationVar(&window, "window", time.Minute, "time window of the measured traffic, ending now")
+	c.Flags().DurationVar(&window, "window", 0, "time window of the measured traffic, ending now (default 1m, and 1h for denied clients)")
 	c.Flags().Float64Var(&factor, "factor", 2, "list clusters whose load would grow by more than this factor")
 	command.Must(c.MarkFlagRequired("if"))
 	g.Dated(c)
@@ -126,7 +145,8 @@ func lostGateways(changes []string) (clusters []string) {
 }
 
 func docOfForecast(r *adminpb.ForecastResponse, factor float64) forecastDoc {
-	doc := forecastDoc{[]forecastEdgeDoc{}, []forecastClusterDoc{}, []string{}, terminal.OrEmpty(r.GetUnserved()), []forecastRefusedDoc{}, nil}
+	doc := forecastDoc{[]forecastEdgeDoc{}, []forecastClusterDoc{}, []string{}, terminal.OrEmpty(r.GetUnserved()), []forecastRefusedDoc{}, nil,
+		docOfAccess(r.GetAccess())}
 	for _, e := range r.GetEdges() {
 		doc.Edges = append(doc.Edges, forecastEdgeDoc{e.GetNamespace() + "/" + e.GetWorkload(), e.GetHost(), terminal.Optional(e.GetCluster()), e.GetBefore(), e.GetAfter(),
 			e.GetOpenBefore(), e.GetOpenAfter()})

@@ -8,6 +8,7 @@ import (
 	"isthmus.dev/isthmus/api/adminpb"
 	"isthmus.dev/isthmus/api/rpc/adminrpc"
 	"isthmus.dev/isthmus/controlplane/admin/clusterdrain"
+	"isthmus.dev/isthmus/controlplane/admin/inspection"
 	"isthmus.dev/isthmus/controlplane/platform"
 	"isthmus.dev/isthmus/controlplane/platform/backup"
 	"isthmus.dev/isthmus/controlplane/telemetry/event"
@@ -122,7 +123,7 @@ type Config struct {
 	Secrets    *Secrets
 	Gateways   adminrpc.GatewaysServer
 	Drain      *clusterdrain.Controller
-	Inspection adminrpc.InspectionServer
+	Inspection *inspection.Server
 	Roots      adminrpc.RootCertificationServer
 	Transfer   adminrpc.TransferServer
 	Restores   adminrpc.RestoresServer

@@ -8,6 +8,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	"isthmus.dev/isthmus/api/adminpb"
+	"isthmus.dev/isthmus/controlplane/admin/inspection"
 	"isthmus.dev/isthmus/controlplane/explain"
 	"isthmus.dev/isthmus/controlplane/explain/forecast"
 	"isthmus.dev/isthmus/controlplane/telemetry/stat"
@@ -27,7 +28,18 @@ func (s *meshServer) Forecast(ctx context.Context, r *adminpb.ForecastRequest) (
 	if len(r.GetChanges()) == 0 {
 		return nil, hint.Wrap(hint.Code(status.Error(codes.InvalidArgument, "no change was given to simulate"), explain.CodeGrammar), "specify a change: cluster:NAME=drained, "+explain.Grammar)
 	}
-	before, after, err := s.changed(ctx, r.GetChanges(), r.GetNamespace())
+	changes, err := changesOf(r.GetChanges())
+	if err != nil {
+		return nil, asStatus(err)
+	}
+	var files []explain.Change
+	for i := range changes {
+		if changes[i].Kind == explain.File {
+			changes[i].Enforce = true
+			files = append(files, changes[i])
+		}
+	}
+	before, after, err := s.simulate(ctx, changes, r.GetNamespace())
 	if err != nil {
 		return nil, err
 	}
@@ -52,6 +64,17 @@ func (s *meshServer) Forecast(ctx context.Context, r *adminpb.ForecastRequest) (
 	for _, c := range f.Refused {
 		out.Refused = append(out.Refused, &adminpb.ForecastRefused{Namespace: c.Namespace, Workload: c.Workload, Host: string(c.Host), Reason: c.Reason})
 	}
+	if len(files) == 0 || s.config.Inspection == nil {
+		return out, nil
+	}
+	out.Access, err = s.config.Inspection.Preview(ctx, inspection.Proposal{
+		Before: before, After: after, Files: files, Namespace: namespaceOf(r.GetNamespace()),
+		Window: time.Duration(r.GetWindowMs()) * time.Millisecond,
+	})
+	if err != nil {
+		return nil, asStatus(err)
+	}
+	out.Access.OnlyPolicies = out.Access.OnlyPolicies && len(files) == len(changes)
 	return out, nil
 }
 

@@ -5,6 +5,7 @@ import (
 	"bytes"
 	"compress/gzip"
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
@@ -22,6 +23,7 @@ import (
 	"isthmus.dev/isthmus/api/workloadpb"
 	"isthmus.dev/isthmus/internal/loglevel"
 	"isthmus.dev/isthmus/internal/profile"
+	"isthmus.dev/isthmus/mesh/traffic"
 )
 
 const (
@@ -54,6 +56,8 @@ const nothingOfThatKind = "could not be successfully applied to any configs"
 type Inspector struct {
 	Admin  *Admin
 	Levels *loglevel.Levels // of the agent's own loggers; nil if they are fixed
+	// Received returns the series of the calls that the proxy has received.
+	Received func() []traffic.Recent
 }
 
 // Serve answers the questions of one stream, one after the other, until it ends.
@@ -140,6 +144,9 @@ func (w writer) Write(p []byte) (int, error) {
 func (e Inspector) page(ctx context.Context, question *workloadpb.Question, to io.Writer) error {
 	if name := question.GetProfile(); name != "" {
 		return profile.Write(ctx, to, name, question.GetProfileSeconds())
+	}
+	if question.GetSubject() == workloadpb.Subject_SUBJECT_CLIENTS && e.Received != nil {
+		return json.NewEncoder(to).Encode(e.Received())
 	}
 	method, page := http.MethodGet, inspected[question.GetSubject()]
 	if question.GetSubject() == workloadpb.Subject_SUBJECT_LOGGERS {

@@ -69,7 +69,7 @@ func (c *Collector) Export(_ context.Context, r *collectorpb.ExportMetricsServic
 	moved = append(moved, denied...)
 	c.mu.Lock()
 	moved = c.totals.WithoutHandshakes(moved)
-	c.totals.Add(moved)
+	c.totals.Add(time.Now(), moved)
 	c.queue.Add(time.Now(), c.overrides.Told(moved))
 	c.refused += uint64(refused)
 	c.mu.Unlock()

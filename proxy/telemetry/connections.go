@@ -126,7 +126,7 @@ func (c *Collector) track(reports []metrics.ConnectionReport, moved []metrics.Mo
 		}
 	}
 	if len(moved) > 0 {
-		c.totals.Add(moved)
+		c.totals.Add(now, moved)
 		c.queue.Add(now, c.overrides.Told(moved))
 	}
 }

@@ -90,6 +90,13 @@ func (t *Pipeline) SendSignals(ctx context.Context, conn *grpc.ClientConn) error
 // Settle waits briefly for the control plane to acknowledge the metrics that Envoy just flushed.
 func (t *Pipeline) Settle(ctx context.Context) { t.collector.Settle(ctx) }
 
+// Received returns the series of the calls that the proxy has received since the agent started.
+func (t *Pipeline) Received() []traffic.Recent {
+	t.collector.mu.Lock()
+	defer t.collector.mu.Unlock()
+	return t.collector.totals.Received(time.Now(), t.collector.overrides)
+}
+
 // Interrupt counts the open TCP connections as cut, because Envoy is about to stop.
 func (t *Pipeline) Interrupt() { t.collector.Interrupt() }
 

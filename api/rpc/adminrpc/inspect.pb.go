@@ -481,6 +481,7 @@ type AccessNote struct {
 	Code          string                 `protobuf:"bytes,1,opt,name=code,proto3" json:"code,omitempty"`
 	Subject       string                 `protobuf:"bytes,2,opt,name=subject,proto3" json:"subject,omitempty"` // the names that the text lists
 	Text          string                 `protobuf:"bytes,3,opt,name=text,proto3" json:"text,omitempty"`
+	Gap           bool                   `protobuf:"varint,4,opt,name=gap,proto3" json:"gap,omitempty"` // clients may be missing or out of date
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -534,6 +535,13 @@ func (x *AccessNote) GetText() string {
 		return x.Text
 	}
 	return ""
+}
+
+func (x *AccessNote) GetGap() bool {
+	if x != nil {
+		return x.Gap
+	}
+	return false
 }
 
 type ListWorkloadsRequest struct {
@@ -1277,12 +1285,13 @@ const file_api_rpc_adminrpc_inspect_proto_rawDesc = "" +
 	"\n" +
 	"decided_by\x18\t \x01(\v2\x1c.isthmus.admin.v1.ObjectLinkR\tdecidedBy\x12'\n" +
 	"\x0fsuggested_ports\x18\n" +
-	" \x03(\rR\x0esuggestedPorts\"N\n" +
+	" \x03(\rR\x0esuggestedPorts\"`\n" +
 	"\n" +
 	"AccessNote\x12\x12\n" +
 	"\x04code\x18\x01 \x01(\tR\x04code\x12\x18\n" +
 	"\asubject\x18\x02 \x01(\tR\asubject\x12\x12\n" +
-	"\x04text\x18\x03 \x01(\tR\x04text\"\x16\n" +
+	"\x04text\x18\x03 \x01(\tR\x04text\x12\x10\n" +
+	"\x03gap\x18\x04 \x01(\bR\x03gap\"\x16\n" +
 	"\x14ListWorkloadsRequest\"P\n" +
 	"\x15ListWorkloadsResponse\x127\n" +
 	"\x05items\x18\x01 \x03(\v2!.isthmus.admin.v1.WorkloadSummaryR\x05items\"\xde\x02\n" +

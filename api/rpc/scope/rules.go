@@ -114,6 +114,13 @@ var rules = map[protoreflect.FullName]rule{
 	v1 + "DrainFlow":           {plain: "host from to stays denied_by", prose: "detail", keep: when(keepDrainFlow)},
 	v1 + "DrainedExport":       {plain: "shares_pods_with", prose: "lost_policies"},
 
+	v1 + "AccessForecast": {prose: "dry_runs"},
+	v1 + "ForecastPeriod": {plain: "cluster", keep: when(keepPeriod)},
+	v1 + "ForecastNote":   {plain: "cluster namespace code", prose: "text", keep: when(inNamespace[*adminpb.ForecastNote])},
+	v1 + "ForecastDenial": { // its client is an identity, or a workload of the same namespace
+		plain: "cluster namespace client destination addresses extent", prose: "reason", keep: when(inNamespace[*adminpb.ForecastDenial]),
+	},
+
 	v1 + "ClusterChanges":                {plain: "cluster"},
 	"isthmus.catalogue.v1.ChangeReport":  {plain: "dashboard_url"},
 	"isthmus.catalogue.v1.ServiceChange": {plain: "kind namespace name version revision", prose: "before after", keep: when(keepChange)},

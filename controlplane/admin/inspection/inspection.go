@@ -9,6 +9,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"sync"
 	"time"
 
 	"google.golang.org/grpc/codes"
@@ -17,6 +18,7 @@ import (
 	"isthmus.dev/isthmus/api/adminpb"
 	"isthmus.dev/isthmus/api/rpc/adminrpc"
 	"isthmus.dev/isthmus/api/rpc/peerrpc"
+	"isthmus.dev/isthmus/api/workloadpb"
 	"isthmus.dev/isthmus/config"
 	"isthmus.dev/isthmus/controlplane/analyze"
 	"isthmus.dev/isthmus/controlplane/explain"
@@ -36,7 +38,7 @@ const (
 	maxWindow = 366 * 24 * time.Hour
 )
 
-// Server implements adminrpc.InspectionServer. All fields but History are required.
+// Server implements adminrpc.InspectionServer. All fields but History and Inspect are required.
 type Server struct {
 	adminrpc.UnimplementedInspectionServer
 	Snapshot func() *world.Snapshot
@@ -52,8 +54,12 @@ type Server struct {
 	Ask func(context.Context, []mesh.ClusterName, *peerrpc.ListClientsRequest) map[mesh.ClusterName]*peerrpc.ListClientsResponse
 	// Changes collects a service's changes from all clusters.
 	Changes func(context.Context, *adminrpc.ChangesRequest) *adminrpc.ServiceChangesResponse
+	// Inspect queries a proxy's agent, and passes on each part of the response.
+	Inspect func(ctx context.Context, proxy mesh.ProxyID, question *workloadpb.Question, take func([]byte) error) error
 
 	last lastReports
+	// recalled has the []earlierRow of each mesh.WorkloadName that has been asked. Pages poll, and the past does not change.
+	recalled sync.Map
 }
 
 // report is the state of one ServiceAccess request.
@@ -89,21 +95,23 @@ func (s *Server) ServiceAccess(ctx context.Context, q *adminrpc.ServiceAccessReq
 	}
 	now, asked := time.Now(), cmp.Or(time.Duration(q.GetWindowMs())*time.Millisecond, retention)
 	window := s.window(ctx, r, now, asked)
-	r.observe(window)
+	seen := s.recall(ctx, window, now.Add(-asked), r.instances)
+	r.observe(seen.rows)
+	period := seen.period(now) // that of the oldest call that any source has reported
 	if members := r.importers(); len(members) > 0 {
 		request := &peerrpc.ListClientsRequest{Namespace: r.name.Namespace, Name: r.name.Name, WindowMs: asked.Milliseconds()}
 		reports, remembered := s.last.complete(now, members, request, s.Ask(ctx, members, request))
-		r.addRemote(members, reports, window.Span)
+		period = min(max(period, r.addRemote(members, reports, period)), max(asked, period))
 		r.noteAbout(noteRemembered, remembered)
 	}
 	if q.GetIdle() {
 		r.addIdle()
 	}
 	out := &adminrpc.ServiceAccessResponse{
-		Cluster: string(r.self), From: now.Add(-window.Span).UTC().Format(time.RFC3339), Until: now.UTC().Format(time.RFC3339),
+		Cluster: string(r.self), From: now.Add(-period).UTC().Format(time.RFC3339), Until: now.UTC().Format(time.RFC3339),
 		Ports: r.portModes(), Clients: r.judge(), Policies: policyLinks(r.analyzer, r.instances),
 	}
-	r.noteCoverage(asked, window.Span, connected(s.Proxies()))
+	r.noteCoverage(asked, seen, connected(s.Proxies()))
 	r.noteClients(out.Clients)
 	r.notePolicies(out.Policies)
 	complete := r.restrict(out)
@@ -128,6 +136,11 @@ func (s *Server) window(ctx context.Context, r *report, now time.Time, d time.Du
 			r.note(notePrometheus)
 		}
 	}
+	return s.collected(now, d)
+}
+
+// collected returns this control plane's own metrics of the last d.
+func (s *Server) collected(now time.Time, d time.Duration) telemetry.Window {
 	w := s.Window(now, min(d, retention))
 	w.Span = min(w.Span, now.Sub(s.Started)) // another cluster's first summary can backdate the store
 	return w

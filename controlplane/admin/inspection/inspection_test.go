@@ -56,6 +56,14 @@ func policy(name, spec string) string {
 type fixture struct {
 	*Server
 	store *telemetry.Store
+	state world.Folded
+}
+
+// onKubernetes makes plaintext the default, for a preview.
+func (f fixture) onKubernetes() fixture {
+	name := mesh.ObjectName{Kind: config.KindMeshSettings, Namespace: mesh.SystemNamespace, Name: config.MeshSettingsName}
+	f.state = f.state.Apply(mesh.SetObject{Name: name, Value: &rule.Object{Name: name, Mesh: &rule.Mesh{Open: true}}})
+	return f
 }
 
 func newFixture(t *testing.T, documents ...string) fixture {
@@ -80,8 +88,9 @@ func newFixture(t *testing.T, documents ...string) fixture {
 	}
 	store := telemetry.New(func() mesh.ClusterName { return "east" })
 	store.Heard(time.Now().Add(-time.Minute), "east")
-	return fixture{store: store, Server: &Server{
-		Snapshot: world.Folded{}.Apply(updates...).Snapshot, Window: store.Window,
+	state := world.Folded{}.Apply(updates...)
+	return fixture{store: store, state: state, Server: &Server{
+		Snapshot: state.Snapshot, Window: store.Window,
 		Plan:    func() build.Plan { return build.New(translate.Options{}) },
 		Proxies: func() []*adminpb.Proxy { return []*adminpb.Proxy{{Instance: "shop/reviews-1", Connected: true}} },
 		Get: func(_ context.Context, name mesh.ObjectName) (config.Stored, error) {
@@ -275,7 +284,7 @@ func TestMemberListsClientsOnlyWithAGrant(t *testing.T) {
 				Destination: traffic.Party{Cluster: "east", Principal: "east.fed.test/ns/shop/sa/reviews"},
 			}, oneRequest())
 		}
-		got := Member{f.Snapshot, f.Window}.ListClients("west", &peerrpc.ListClientsRequest{Namespace: "shop", Name: "reviews", WindowMs: 6e4})
+		got := Member{Snapshot: f.Snapshot, Window: f.Window}.ListClients("west", &peerrpc.ListClientsRequest{Namespace: "shop", Name: "reviews", WindowMs: 6e4})
 		if len(got.GetClients()) != want || got.GetHidden() != (want == 0) || got.GetPartial() != (want == 1) {
 			t.Errorf("with %s: %v", include, got)
 		}

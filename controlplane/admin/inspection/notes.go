@@ -7,6 +7,8 @@ import (
 	"time"
 
 	"isthmus.dev/isthmus/api/rpc/adminrpc"
+	"isthmus.dev/isthmus/controlplane/world"
+	"isthmus.dev/isthmus/mesh"
 	"isthmus.dev/isthmus/mesh/traffic"
 	"isthmus.dev/isthmus/rule"
 )
@@ -22,12 +24,16 @@ var (
 	noteScope     = note{"scope", "Some clients are in namespaces that you may not see. A policy without them would deny them."}
 
 	noteNoTraffic = note{"noTraffic", "This period has no traffic that a policy can allow. The policy has no rules, and allows nothing."}
-	noteShort     = note{"short", "The metrics cover only {names}. Older ones need the control plane's --prometheus-url and a --window."}
-	noteUnnamed   = note{"unnamed", "The metrics store was full and dropped the names of some clients, so clients may be missing."}
-	noteOffline   = note{"offline", "Clients may be missing, because these sidecars are not connected: {names}."}
-	noteDisabled  = note{"disabled", "Clients may be missing, because a Telemetry resource disables or changes server metrics of: {names}."}
-	noteBare      = note{"bare", "These instances have no sidecar, so they report no clients and enforce no policy: {names}."}
-	noteHidden    = note{"hidden", "These clusters hide their clients that another exporter serves: {names}. " +
+	noteShort     = note{"short", "The control plane's metrics cover only {names}. Earlier clients are listed, without their counts, " +
+		"only if a running sidecar of the service or another cluster remembers them. " +
+		"The others need the control plane's --prometheus-url and a --window."}
+	noteForgot = note{"forgot", "Clients from before the control plane started may be missing, because these sidecars did not report them: " +
+		"{names}."}
+	noteUnnamed  = note{"unnamed", "The metrics store was full and dropped the names of some clients, so clients may be missing."}
+	noteOffline  = note{"offline", "Clients may be missing, because these sidecars are not connected: {names}."}
+	noteDisabled = note{"disabled", "Clients may be missing, because a Telemetry resource disables or changes server metrics of: {names}."}
+	noteBare     = note{"bare", "These instances have no sidecar, so they report no clients and enforce no policy: {names}."}
+	noteHidden   = note{"hidden", "These clusters hide their clients that another exporter serves: {names}. " +
 		"A policy without them denies them after a failover. An ObserverGrant with traces in those clusters reveals them."}
 	noteSilent = note{"silent", "These clusters did not respond: {names}. " +
 		"Their clients that another exporter serves are missing."}
@@ -52,6 +58,24 @@ var (
 	noteRoot       = note{"root", "This is a root namespace, so the policy applies to workloads with these labels in every namespace."}
 )
 
+// The notes that only a preview has.
+var (
+	noteNoEffect       = note{"noEffect", "No workload that was checked would have other policies through {names}."}
+	noteIdle           = note{"idle", "No client of these workloads was observed: {names}."}
+	noteRecalled       = note{"recalled", "Clients from before the control plane started were checked too, without their counts, for: {names}."}
+	noteTooMany        = note{"tooMany", "There are too many clients, so not all were checked for: {names}."}
+	noteGatewayClients = note{"gatewayClients", "The clients of these gateways were not checked, because metrics do not name them: {names}."}
+	noteGone           = note{"gone", "These workloads used passthrough, but were not checked, because they are not running: {names}."}
+	noteAddresses      = note{"addresses", "Only the passthrough addresses that one instance has used in the last seconds are known for: " +
+		"{names}."}
+
+	noteExporterHidden = note{"hidden", "Not checked: this exporter of {names} hides its clients. " +
+		"Run the command there, or ask for an ObserverGrant with callers and traces."}
+	noteExporterSilent  = note{"silent", "Not checked: this exporter of {names} did not respond, or runs an earlier release."}
+	noteExporterPartial = note{"partial", "This exporter of {names} reported only some of its clients."}
+	noteExporterInvalid = note{"invalid", "Some workloads were not checked, because the report of {names} could not be evaluated."}
+)
+
 const (
 	// spanSlack is by how much a window's span may differ from the request because of the store's resolution.
 	spanSlack = 30 * time.Second
@@ -64,14 +88,18 @@ func (n note) about(names ...string) *adminrpc.AccessNote {
 		names = append(names[:maxNames], "+"+strconv.Itoa(more))
 	}
 	subject := strings.Join(names, ", ")
-	return &adminrpc.AccessNote{Code: n.code, Subject: subject, Text: strings.Replace(n.text, "{names}", subject, 1)}
+	text := strings.Replace(n.text, "{names}", subject, 1)
+	return &adminrpc.AccessNote{Code: n.code, Subject: subject, Text: text, Gap: slices.Contains(gaps, n)}
 }
 
-// aboutSuggestion reports whether a note matters only if there is a suggestion. The others say that the list of clients has gaps.
-func aboutSuggestion(n *adminrpc.AccessNote) bool {
-	gaps := []string{noteHidden.code, noteSilent.code, noteRemembered.code, notePartial.code, noteUnnamed.code}
-	return !slices.Contains(gaps, n.GetCode())
+// gaps are the notes that say that clients may be missing or out of date.
+var gaps = []note{
+	noteShort, noteForgot, noteHidden, noteSilent, noteRemembered, notePartial, noteUnnamed, noteOffline, noteDisabled, noteBare,
+	notePrometheus, noteIncomplete,
 }
+
+// aboutSuggestion reports whether a note matters only if there is a suggestion.
+func aboutSuggestion(n *adminrpc.AccessNote) bool { return !n.GetGap() }
 
 func (r *report) note(n note) { r.notes = append(r.notes, n.about()) }
 
@@ -108,35 +136,46 @@ func (r *report) otherExporters() (out []string) {
 	return out
 }
 
+// blindSpot returns why an instance reports no clients. blind is false if it does.
+func blindSpot(s *world.Snapshot, w *mesh.Workload, connected map[string]bool) (_ note, blind bool) {
+	switch {
+	case w.Bare:
+		return noteBare, true
+	case !connected[w.Name.String()]:
+		return noteOffline, true
+	}
+	return noteDisabled, hidesMetrics(s, w)
+}
+
+func hidesMetrics(s *world.Snapshot, w *mesh.Workload) bool {
+	said := rule.SaidFor(s.Injected(w).LabelSets(), rule.LevelsOf(w.Name.Namespace, s.Mesh, s.Reports.At))
+	return len(said.Told(s.Mesh, traffic.Metrics()).Server.Counts) > 0
+}
+
 // noteCoverage notes what the metrics and the selector do not cover.
-func (r *report) noteCoverage(asked, span time.Duration, connected map[string]bool) {
-	s := r.mesh.Snapshot
-	if span < asked-spanSlack {
+func (r *report) noteCoverage(asked time.Duration, seen observation, connected map[string]bool) {
+	s, names := r.mesh.Snapshot, map[note][]string{}
+	if span := seen.window.Span; span < asked-spanSlack {
 		r.noteAbout(noteShort, []string{span.Round(time.Second).String()})
 	}
-	var bare, offline, disabled, shared []string
+	for _, w := range seen.forgetful {
+		names[noteForgot] = append(names[noteForgot], w.Name.Name)
+	}
 	for _, w := range r.instances {
-		said := rule.SaidFor(s.Injected(w).LabelSets(), rule.LevelsOf(w.Name.Namespace, s.Mesh, s.Reports.At))
-		switch {
-		case w.Bare:
-			bare = append(bare, w.Name.Name)
-		case !connected[w.Name.String()]:
-			offline = append(offline, w.Name.Name)
-		case len(said.Told(s.Mesh, traffic.Metrics()).Server.Counts) > 0:
-			disabled = append(disabled, w.Name.Name)
+		if n, blind := blindSpot(s, w, connected); blind {
+			names[n] = append(names[n], w.Name.Name)
 		}
 		if serving := s.Serving.At(w.Name); serving != nil {
 			for _, service := range serving.Services {
 				if service.Name != r.name && service.Name.Namespace == r.name.Namespace {
-					shared = append(shared, service.Name.Name)
+					names[noteShared] = append(names[noteShared], service.Name.Name)
 				}
 			}
 		}
 	}
-	r.noteAbout(noteBare, bare)
-	r.noteAbout(noteOffline, offline)
-	r.noteAbout(noteDisabled, disabled)
-	r.noteAbout(noteShared, shared)
+	for _, n := range []note{noteForgot, noteBare, noteOffline, noteDisabled, noteShared} {
+		r.noteAbout(n, names[n])
+	}
 	r.noteAbout(noteExporters, r.otherExporters())
 	if s.IsRoot(r.name.Namespace) {
 		r.note(noteRoot)

@@ -2,6 +2,7 @@ package inspection
 
 import (
 	"cmp"
+	"iter"
 	"net/http"
 	"slices"
 	"time"
@@ -100,7 +101,7 @@ func canFailOver(s *world.Snapshot, self mesh.ClusterName, row *telemetry.Row, s
 
 // observe counts the calls that the service's sidecars received, and those of local clients that another cluster served.
 // A policy selects workloads, so calls to the other services of the same workloads count too.
-func (r *report) observe(w telemetry.Window) {
+func (r *report) observe(rows iter.Seq[*telemetry.Row]) {
 	selected, running := map[string][]*mesh.Workload{}, map[string]bool{}
 	for _, instance := range r.instances {
 		name := traffic.Of(r.self, instance).Workload
@@ -112,7 +113,7 @@ func (r *report) observe(w telemetry.Window) {
 		}
 	}
 	own, unnamed := r.ports(r.instances, &r.name), false
-	for row := range w.Rows() {
+	for row := range rows {
 		served, denied := outcome(row)
 		switch to := row.Destination; {
 		case to.Cluster != r.self && canFailOver(r.mesh.Snapshot, r.self, row, r.name):
@@ -163,8 +164,9 @@ func (r *report) importers() (out []mesh.ClusterName) {
 	return out
 }
 
-// addRemote adds the clients that members reported. The reports are untrusted.
-func (r *report) addRemote(members []mesh.ClusterName, reports map[mesh.ClusterName]*peerrpc.ListClientsResponse, span time.Duration) {
+// addRemote adds the clients that members reported, and returns the longest period of their reports. The reports are untrusted.
+func (r *report) addRemote(members []mesh.ClusterName, reports map[mesh.ClusterName]*peerrpc.ListClientsResponse, span time.Duration,
+) (longest time.Duration) {
 	var silent, hidden, partial []string
 	trust, ports := r.mesh.Snapshot.Trust, r.ports(r.instances, &r.name)
 	for _, member := range members {
@@ -177,6 +179,9 @@ func (r *report) addRemote(members []mesh.ClusterName, reports map[mesh.ClusterN
 			continue
 		}
 		clients := response.GetClients()
+		if len(clients) > 0 {
+			longest = max(longest, time.Duration(min(response.GetSpanMs(), retention.Milliseconds()))*time.Millisecond)
+		}
 		incomplete := response.GetPartial() || len(clients) > maxMemberClients || response.GetSpanMs() < (span-spanSlack).Milliseconds()
 		for _, c := range clients[:min(len(clients), maxMemberClients)] {
 			in := mesh.ClusterName(c.GetServedIn())
@@ -195,6 +200,7 @@ func (r *report) addRemote(members []mesh.ClusterName, reports map[mesh.ClusterN
 	r.noteAbout(noteHidden, hidden)
 	r.noteAbout(noteSilent, silent)
 	r.noteAbout(notePartial, partial)
+	return longest
 }
 
 func principalOf(id mesh.SPIFFEID) string { return string(id.TrustDomain) + id.Path }
@@ -203,11 +209,23 @@ func principalOf(id mesh.SPIFFEID) string { return string(id.TrustDomain) + id.P
 type Member struct {
 	Snapshot func() *world.Snapshot
 	Window   func(now time.Time, d time.Duration) telemetry.Window
+	// Started is when this control plane began to collect metrics.
+	Started time.Time
+}
+
+func (m Member) window(q *peerrpc.ListClientsRequest) telemetry.Window {
+	now := time.Now()
+	w := m.Window(now, time.Duration(min(max(q.GetWindowMs(), 0), retention.Milliseconds()))*time.Millisecond)
+	w.Span = min(w.Span, now.Sub(m.Started)) // see [Server.collected]
+	return w
 }
 
 // ListClients returns the local clients of a service whose calls went to other clusters than the viewer. Identities are as
 // sensitive as the spans that contain them, so the viewer needs an ObserverGrant with traces.
 func (m Member) ListClients(viewer mesh.ClusterName, q *peerrpc.ListClientsRequest) *peerrpc.ListClientsResponse {
+	if len(q.GetServerNamespaces()) > 0 {
+		return m.listServers(viewer, q)
+	}
 	s, service := m.Snapshot(), mesh.ServiceName{Namespace: q.GetNamespace(), Name: q.GetName()}
 	granted := func(namespace string) bool {
 		return slices.ContainsFunc(s.Observers(), func(o *mesh.Observers) bool { return o.Traces && o.See(viewer, namespace) })
@@ -215,7 +233,7 @@ func (m Member) ListClients(viewer mesh.ClusterName, q *peerrpc.ListClientsReque
 	if !granted(service.Namespace) {
 		return &peerrpc.ListClientsResponse{Hidden: true}
 	}
-	w := m.Window(time.Now(), time.Duration(min(max(q.GetWindowMs(), 0), retention.Milliseconds()))*time.Millisecond)
+	w := m.window(q)
 	out := &peerrpc.ListClientsResponse{SpanMs: w.Span.Milliseconds(), Partial: !s.Ready}
 	entries := map[[2]string]*peerrpc.ServiceClient{}
 	for row := range w.Rows() {

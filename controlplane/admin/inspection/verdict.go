@@ -7,9 +7,6 @@ import (
 	"slices"
 	"strings"
 
-	rbacv3 "github.com/envoyproxy/go-control-plane/envoy/config/rbac/v3"
-	"google.golang.org/protobuf/proto"
-
 	"isthmus.dev/isthmus/api/rpc/adminrpc"
 	"isthmus.dev/isthmus/controlplane/explain"
 	"isthmus.dev/isthmus/mesh"
@@ -171,70 +168,28 @@ type ruling struct {
 	suggest bool
 }
 
-// evaluate has package explain judge a GET request for /, and marks the result as conditional if other requests may differ.
+// evaluate has package explain judge all of a client's requests.
 func (r *report) evaluate(t target, kind string, check explain.Check) ruling {
-	allows := t.guard.Of(rule.Admit)
+	unknown := ruling{verdict: conditional, suggest: len(t.guard.Of(rule.Admit)) == 0}
 	if kind == kindLinked { // explain knows only the identities of members
-		return ruling{verdict: conditional, suggest: len(allows) == 0}
+		return unknown
 	}
-	check.To, check.Port = t.workload.Name.String(), t.port
+	check.To, check.Port, check.AnyRequest = t.workload.Name.String(), t.port, true
 	result, err := explain.MayCall(r.mesh, check)
-	if err != nil { // a policy matches on something that the check lacks, such as the client's address
-		return ruling{verdict: conditional, suggest: len(allows) == 0}
+	if err != nil {
+		return unknown
 	}
-	var out ruling
-	var matched *rule.Calls
+	out := ruling{verdict: allowed, suggest: !slices.ContainsFunc(result.Conditions, func(c explain.Condition) bool { return !c.Denies })}
 	for _, policy := range t.guard.Said {
 		if policy.Object.String() == result.Origin.Object {
 			out.policy = policy
-			if i := slices.IndexFunc(policy.Rules, func(c rule.Calls) bool { return c.Path == result.Origin.Path }); i >= 0 {
-				matched = &policy.Rules[i]
-			}
 		}
 	}
 	switch {
-	case result.Allowed:
-		out.verdict, out.suggest = allowed, len(allows) == 0 || matched != nil && !hasConditions(*matched)
-		if !out.suggest || haveConditions(t.guard.Of(rule.Refuse)) || len(t.guard.Of(rule.Ask)) > 0 ||
-			slices.ContainsFunc(t.guard.Said, func(a *rule.Access) bool { return a.Extension.Guards(false) }) {
-			out.verdict = conditional
-		}
-	case matched != nil && hasConditions(*matched):
-		out.verdict, out.suggest = conditional, len(allows) == 0
-	case matched == nil && out.policy != nil && haveConditions(allows):
+	case !result.Allowed:
+		out.verdict, out.suggest = denied, false
+	case len(result.Conditions) > 0, slices.ContainsFunc(t.guard.Said, func(a *rule.Access) bool { return a.Extension.Guards(false) }):
 		out.verdict = conditional
-	default:
-		out.verdict = denied
 	}
 	return out
-}
-
-// hasConditions reports whether a rule depends on more than identities and ports, which is all that a suggested rule repeats.
-func hasConditions(c rule.Calls) bool {
-	var what rbacv3.Policy
-	meant := cmp.Or(c.HTTP, c.TCP, &rule.Meant{})
-	if c.Unknowable.Path != "" || c.Token.Path != "" || proto.Unmarshal(meant.What, &what) != nil {
-		return true
-	}
-	return slices.ContainsFunc(what.GetPermissions(), beyondPorts) || slices.ContainsFunc(meant.Peers, func(p rule.Peer) bool {
-		var rest rbacv3.Principal_Set
-		return proto.Unmarshal(p.Rest, &rest) != nil ||
-			slices.ContainsFunc(rest.GetIds(), func(id *rbacv3.Principal) bool { return !id.GetAny() })
-	})
-}
-
-func beyondPorts(p *rbacv3.Permission) bool {
-	switch r := p.GetRule().(type) {
-	case *rbacv3.Permission_Any, *rbacv3.Permission_DestinationPort:
-		return false
-	case *rbacv3.Permission_NotRule:
-		return beyondPorts(r.NotRule)
-	case *rbacv3.Permission_AndRules, *rbacv3.Permission_OrRules:
-		return slices.ContainsFunc(cmp.Or(p.GetAndRules(), p.GetOrRules()).GetRules(), beyondPorts)
-	}
-	return true
-}
-
-func haveConditions(policies []*rule.Access) bool {
-	return slices.ContainsFunc(policies, func(a *rule.Access) bool { return slices.ContainsFunc(a.Rules, hasConditions) })
 }

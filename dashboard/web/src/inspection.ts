@@ -18,7 +18,7 @@ export interface AccessClient {
   suggestedPorts: number[]
 }
 
-export interface AccessNote { code: string; subject: string; text: string }
+export interface AccessNote { code: string; subject: string; text: string; gap: boolean }
 
 export interface Access {
   cluster: string

@@ -103,7 +103,7 @@ func FuzzRead(f *testing.F) {
 		}
 		moved, _, _ := Read(self, r.ResourceMetrics)
 		totals := NewTotals()
-		totals.Add(moved)
+		totals.Add(time.Time{}, moved)
 		var page strings.Builder
 		if err := Write(&page, totals.Families()); err != nil {
 			t.Fatal(err)
@@ -126,9 +126,9 @@ func call(side traffic.Reporter, n int) Moved {
 // TestTotalsBounded: callers from everywhere displace each other, and nothing that the own application calls.
 func TestTotalsBounded(t *testing.T) {
 	totals := NewTotals()
-	totals.Add([]Moved{call(traffic.Source, 0), call(traffic.Destination, 0), call(traffic.Destination, 1)})
+	totals.Add(time.Time{}, []Moved{call(traffic.Source, 0), call(traffic.Destination, 0), call(traffic.Destination, 1)})
 	for i := range 2 * MaxSeries {
-		totals.Add([]Moved{call(traffic.Destination, i+2), call(traffic.Destination, 1)})
+		totals.Add(time.Time{}, []Moved{call(traffic.Destination, i+2), call(traffic.Destination, 1)})
 	}
 	left := map[mesh.Host]uint64{}
 	for m := range totals.All() {
@@ -147,9 +147,9 @@ func TestTotalsBounded(t *testing.T) {
 func TestPage(t *testing.T) {
 	totals := NewTotals()
 	moved, _, _ := Read(self, envoy(durations3()))
-	totals.Add(moved)
+	totals.Add(time.Time{}, moved)
 	moved, _, _ = Read(self, envoy(counter("traffic.source.opened", 2)))
-	totals.Add(moved)
+	totals.Add(time.Time{}, moved)
 	var page strings.Builder
 	if err := Write(&page, append(totals.Families(), Gauge("isthmus_agent_connected", "Connected.", 1), Counter("isthmus_agent_lost_total", "Lost.", 0))); err != nil {
 		t.Fatal(err)

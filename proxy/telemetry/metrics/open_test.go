@@ -52,6 +52,6 @@ func TestUnfinishedHandshakesAreDroppedButPlaintextIsNot(t *testing.T) {
 		if len(kept) != step.want {
 			t.Errorf("export %d: kept %d counts, want %d", i, len(kept), step.want)
 		}
-		totals.Add(kept)
+		totals.Add(time.Time{}, kept)
 	}
 }

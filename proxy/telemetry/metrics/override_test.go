@@ -2,6 +2,7 @@ package metrics
 
 import (
 	"testing"
+	"time"
 
 	"isthmus.dev/isthmus/mesh"
 	"isthmus.dev/isthmus/mesh/traffic"
@@ -20,7 +21,7 @@ func TestOverrides(t *testing.T) {
 		traffic.Destination: {traffic.MetricRequests: {Off: true}},
 	}
 	totals := NewTotals()
-	totals.Add(all)
+	totals.Add(time.Time{}, all)
 	for range 2 { // a page takes nothing away from the totals
 		got := map[string][]float64{}
 		for _, f := range overrides.Page(totals.Families()) {

@@ -4,6 +4,7 @@ import (
 	"container/list"
 	"iter"
 	"slices"
+	"time"
 
 	"isthmus.dev/isthmus/mesh"
 	"isthmus.dev/isthmus/mesh/traffic"
@@ -19,7 +20,12 @@ type Totals struct {
 
 type side struct {
 	series map[traffic.Series]*list.Element
-	order  *list.List // of *Moved, the one that moved last in front
+	order  *list.List // of *total, the one that moved last in front
+}
+
+type total struct {
+	Moved
+	last time.Time // when it moved
 }
 
 // NewTotals makes empty totals.
@@ -32,21 +38,21 @@ func NewTotals() *Totals {
 }
 
 // Add adds what has moved.
-func (t *Totals) Add(moved []Moved) {
+func (t *Totals) Add(now time.Time, moved []Moved) {
 	for i := range moved {
 		m := &moved[i]
 		s := &t.sides[m.Reporter]
 		if e := s.series[m.Series]; e != nil {
-			e.Value.(*Moved).Add(m.Counts)
+			e.Value.(*total).Add(m.Counts)
+			e.Value.(*total).last = now
 			s.order.MoveToFront(e)
 			continue
 		}
 		if s.order.Len() == MaxSeries {
-			delete(s.series, s.order.Remove(s.order.Back()).(*Moved).Series)
+			delete(s.series, s.order.Remove(s.order.Back()).(*total).Series)
 			t.Evicted++
 		}
-		total := *m
-		s.series[m.Series] = s.order.PushFront(&total)
+		s.series[m.Series] = s.order.PushFront(&total{*m, now})
 	}
 }
 
@@ -71,10 +77,23 @@ func (t *Totals) All() iter.Seq[*Moved] {
 	return func(yield func(*Moved) bool) {
 		for _, s := range t.sides {
 			for e := s.order.Front(); e != nil; e = e.Next() {
-				if !yield(e.Value.(*Moved)) {
+				if !yield(&e.Value.(*total).Moved) {
 					return
 				}
 			}
 		}
 	}
+}
+
+// Received returns the series of the calls that the proxy has received, as far as the overrides report them.
+func (t *Totals) Received(now time.Time, overrides Overrides) (out []traffic.Recent) {
+	for e := t.sides[traffic.Destination].order.Front(); e != nil; e = e.Next() {
+		all := e.Value.(*total)
+		for _, m := range overrides.Told([]Moved{all.Moved}) {
+			out = append(out, traffic.Recent{
+				Series: m.Series, Requests: m.Requests > 0, Opened: m.Opened > 0, Denied: m.Denied > 0, IdleMs: now.Sub(all.last).Milliseconds(),
+			})
+		}
+	}
+	return out
 }

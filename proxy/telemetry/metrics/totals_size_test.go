@@ -3,6 +3,7 @@ package metrics
 import (
 	"runtime"
 	"testing"
+	"time"
 
 	"isthmus.dev/isthmus/mesh/traffic"
 )
@@ -18,7 +19,7 @@ func TestSeriesTakesAboutOneKiB(t *testing.T) {
 	}
 	totals, before := NewTotals(), live()
 	for i := range MaxSeries {
-		totals.Add([]Moved{call(traffic.Source, i)})
+		totals.Add(time.Time{}, []Moved{call(traffic.Source, i)})
 	}
 	if each := (live() - before) / int64(totals.Len()); each < 1000 || each > 1400 {
 		t.Errorf("a series takes %d bytes, want 1,000 to 1,400", each)

@@ -23,9 +23,6 @@ function noteText(n: AccessNote): string {
   return language.value === 'zh' && Object.hasOwn(notes, n.code) ? notes[n.code]!.replace('{names}', () => n.subject) : n.text
 }
 
-/** gaps are the codes of the notes that say that clients may be missing or out of date. */
-const gaps = ['remembered', 'silent', 'hidden', 'partial', 'unnamed', 'offline', 'disabled', 'bare']
-
 function Notes({ of }: { of: AccessNote[] }) {
   return of.length === 0 ? null : <ul>{of.map((n) => <li key={n.code}>{noteText(n)}</li>)}</ul>
 }
@@ -61,7 +58,7 @@ export function AccessPage({ data: a }: { data: Access }) {
       <h2>{t('observedClients')}</h2>
       <p class="quiet">{t('observedPeriod', { from: moment(a.from, l), until: moment(a.until, l) })}</p>
       <Table name="clients" rows={a.clients.filter(active)} columns={observed} id={id} order="client" empty={<p class="quiet">{t('noClients')}</p>} />
-      <Notes of={a.notes.filter((n) => gaps.includes(n.code))} />
+      <Notes of={a.notes.filter((n) => n.gap)} />
       {a.clients.some((c) => c.verdict) && (
         <>
           <h2>{t('idleClients')}</h2>
@@ -72,7 +69,7 @@ export function AccessPage({ data: a }: { data: Access }) {
       )}
       <h2>{t('suggestedPolicy')}</h2>
       {a.policyYaml && <p>{t('suggestedAbout')}</p>}
-      <Notes of={a.notes.filter((n) => !gaps.includes(n.code))} />
+      <Notes of={a.notes.filter((n) => !n.gap)} />
       {a.policyYaml && <><Yaml text={a.policyYaml} name={name + '-clients'} /><Command text={sh`isthmus policy suggest ${name} -n ${namespace}`} /></>}
     </>
   )

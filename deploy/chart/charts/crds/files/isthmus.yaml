@@ -893,7 +893,7 @@ spec:
                   x-kubernetes-preserve-unknown-fields: true
                   type: string
               include:
-                description: "Values: `services`, `callers`, `traces`. `services`: request count, status, causes of failures and latency of each service, exported or not, and the names and times of its route, policy and rollout changes. `callers`: also which clusters call it. `traces`: also the spans of individual requests, the failures that the namespaces' clients see and, with `callers`, which workloads call it. Default: services."
+                description: "Values: `services`, `callers`, `traces`. `services`: request count, status, causes of failures and latency of each service, exported or not, and the names and times of its route, policy and rollout changes. `callers`: also which clusters call it. `traces`: also the spans of individual requests, the failures that the namespaces' clients see and, with `callers`, which workloads call it. Both together also let `whatif` read each workload's clients, labels, ports and policy names. Default: services."
                 nullable: true
                 x-kubernetes-preserve-unknown-fields: true
                 type: array
