@@ -183,7 +183,7 @@ e2e-integration: build ratelimit
 	$(TEST_E2E) -tags e2e
 	go test ./test/replicas -tags e2e -vet=off -count=1 -skip '^TestSurvives'
 
-# The long end-to-end tests, with the upgrade from the previous release.
+# The long end-to-end tests, with the upgrade from the previous release (root, a memory cgroup controller).
 .PHONY: e2e-long
 e2e-long: build ratelimit collector
 	export ISTHMUS_SOAK=90s && $(GOTESTSUM) ./test/e2e/... -count=1 -timeout 2h -tags long

@@ -21,6 +21,11 @@ import (
 	"isthmus.dev/isthmus/rule"
 )
 
+// The shared rate limit server always allows a billion hits per unit. Under a limit of n, each request counts as a billion divided by
+// n. A generated configuration would need several clusters to agree on one file. Sending the limit in the descriptor would let
+// clients exhaust the server's memory. The local limit applies only when the server does not respond, or it would deny requests that
+// the server allows.
+
 // Bounds of how long a request waits for the server that counts.
 const (
 	counterTimeout        = 50 * time.Millisecond

@@ -11,6 +11,9 @@ import (
 
 // ClaimedSlots is [Slots] with a claim on each slot, for a service with these subsets and so many ports. It uses more indexes
 // than the limit, so that a vacated index goes to a pod that does not fit its claim only when no other is left.
+//
+// A claim never expires, because an importer's outage has no time limit. A relabelled pod keeps its slot, because moving it would
+// interrupt the importers that are up to date.
 func ClaimedSlots(prev []mesh.SlotPods, pods []*mesh.Workload, subsets []mesh.Subset, ports, limit int) []mesh.SlotPods {
 	if limit <= 0 {
 		limit = SlotLimit

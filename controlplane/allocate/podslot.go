@@ -8,6 +8,8 @@ import (
 
 // This file gives each pod of a shared slot an index of its own, so that consistent hashing in another cluster can
 // choose the pod. It also decides which pods may stand in for those that have left a slot.
+//
+// The exporter always publishes these indexes, because the hash rule may exist only in an importer.
 
 // SlotStride is more than the index of any slot. A pod's index is that of its slot plus a positive multiple of Stride.
 const SlotStride = 64

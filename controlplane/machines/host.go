@@ -24,6 +24,9 @@ const moveAfter = 30 * time.Second
 
 // host identifies the computer that has an enrollment. A copy of its disk has every secret, but not its addresses.
 // It is empty until a release after 0.3.0 has enrolled or registered there.
+//
+// A host with the stored IP address is the original, and one with only the MAC address has moved. Any other host is a copy, and can
+// change nothing, even while the original is down.
 type host struct {
 	Address string `json:"ip,omitempty"`
 	MAC     string `json:"mac,omitempty"`

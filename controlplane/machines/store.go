@@ -4,6 +4,13 @@
 // token for the right to register proxies with that identity (enrollment.go). From then on it authenticates with a secret that it
 // generated, and it recognizes the control plane by a key whose hash was in the token. Neither depends on the federation's CAs, so
 // a machine that was off for months, or missed a root CA rotation, returns without help.
+//
+// A machine may replace only its own WorkloadEntries, or adopt a user's entry with the same name, address and service account.
+// Entries and certificates contain the enrollment's UID, so a revoked proxy cannot renew even if a new machine takes the name.
+//
+// On the control plane's machine, processes that can open the admin socket need no token. The east-west gateway faces other networks,
+// so it has its own user, and a socket that registers only such gateways. An ingress gateway always needs a token, because it
+// receives TLS keys.
 package machines
 
 import (

@@ -1,5 +1,17 @@
 // Package replica connects the replicas of a control plane. The [Leader] sends each [Follower] the state that only the leader
 // knows, and receives what the follower learns from its proxies. docs/design/replicas.md gives the reasons.
+//
+// A root CA rotation's gate also waits for:
+//
+//   - Each connected follower, until it has reported its certificates and stopped issuing under the previous root.
+//   - A lost follower, for 35 s, because a follower without a leader issues only renewals after 30 s. It counts from the last report
+//     that the leader confirmed, so delayed messages cannot extend that time. A new leader also waits 35 s, for followers that it has
+//     never seen.
+//   - After such a wait, each registered workload, until its proxy reports a certificate that is in the ledger. A proxy with an
+//     unknown one is told to renew.
+//
+// A silent replica's proxies count as disconnected, and a connected proxy counts even if the ledger lacks it. A lagging follower may
+// hold retired roots, so it rejects proxies that name a later trust epoch in their handshake.
 package replica
 
 import (

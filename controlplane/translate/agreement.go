@@ -12,7 +12,8 @@ import (
 )
 
 // An exporter that could change the requests for another cluster could forge them under the client's identity.
-// See docs/design/routing.md#request-changes.
+//
+// A change cannot be limited to the owner's endpoints, because Envoy changes a request before it chooses an endpoint.
 
 // maxCompared limits the matches of another exporter that each of the owner's is compared with.
 const maxCompared = 256

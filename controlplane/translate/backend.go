@@ -10,7 +10,7 @@ import (
 )
 
 // A canary release routes one Service to others of its namespace, by their local names. Where the called name spans clusters,
-// so do these backends. See docs/design/routing.md#backends-of-a-route.
+// so do these backends. See docs/reference/exported-routes.md#backends-of-a-route.
 
 // spansClusters reports whether the name can have endpoints in other clusters.
 func (h *Host) spansClusters() bool { return h.ClusterSet || h.Global }

@@ -19,7 +19,9 @@ import (
 )
 
 // With the setting istioGateways, Istio's east-west gateway is a bridge to another cluster's pods with Istio's sidecar. Their slots
-// are ranked like any others, and differ in their gateway, SNI name and TLS context. See docs/design/trust.md#istio.
+// are ranked like any others, and differ in their gateway, SNI name and TLS context.
+//
+// A WorkloadEntry per gateway would be visible to istiod, and would not follow the remote pods.
 
 var (
 	// Istio's gateway may choose a pod that has moved. alpnMesh tells that pod that the client is ours.

@@ -26,6 +26,9 @@ import (
 // an earlier release, or may want to bypass a policy. Where that matters, the inbound listener passes the connection's
 // plaintext to an internal listener, which detects HTTP with a timeout of its own.
 // See docs/design/routing.md#protocol-detection.
+//
+// A non-binding listener per port would avoid that hop. But Envoy's lookup would also find the outbound listeners, so an inbound
+// connection to a virtual IP could use the pod's identity.
 
 // httpGuard describes what a workload's policies do with HTTP on a port that they cannot do with opaque bytes.
 type httpGuard struct {

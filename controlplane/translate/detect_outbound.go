@@ -15,7 +15,7 @@ import (
 
 // A client's sidecar detects HTTP on a port that declares no protocol. Requests and opaque connections share one Envoy
 // cluster, and the server's sidecar separates them by ALPN. The agent replaces the inspector with its own detection
-// (proxy/ondemand/detect). See docs/design/routing.md#protocol-detection.
+// (proxy/ondemand/detect). Two Envoy clusters would double the endpoints. See docs/design/routing.md#protocol-detection.
 
 // untilFirstBytes is the listener filter timeout with which Envoy waits for as long as the client keeps the connection open.
 const untilFirstBytes time.Duration = 0

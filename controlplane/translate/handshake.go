@@ -17,6 +17,8 @@ import (
 // Envoy asks the rules of a TCP port with the client's first byte. Where the server speaks first, a caller would hear it before
 // it is refused. So whom the rules refuse whatever else is known of the connection is refused in the handshake: this is what
 // they come to for an identity alone, as an expression of Lua. The rules are asked all the same.
+//
+// CEL's regular expressions are too small for that, and an internal listener would add a hop.
 
 // Expressions that need no identity.
 const (

@@ -18,6 +18,11 @@ import (
 	"isthmus.dev/isthmus/xds/xdsname"
 )
 
+// Each TLS server of an ingress gateway has one route configuration. With VHDS, each host's first request would wait. Scoped routes
+// lack wildcards, and a filter chain per host would fail browsers that reuse connections.
+//
+// A server without its certificate is omitted, because Envoy would hold back the whole port for it.
+
 // Ingress are the resources that every ingress gateway has, whatever it serves: what it calls services and other clusters by.
 func Ingress(t *mesh.Trust) Resources {
 	v, out := newView(t), Resources{}

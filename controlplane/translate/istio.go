@@ -17,6 +17,9 @@ import (
 
 // With the setting trustIstio, sidecars use mTLS with those of an Istio mesh in the same cluster. Istio's TCP clients get filter
 // chains of their own, so that removing the setting closes their connections and no others. See docs/design/trust.md#istio.
+//
+// A client verifies the exact identity of an Istio pod, and uses the HTTP versions of pods without sidecars. On an undeclared port,
+// one ALPN list covers all endpoints, so the setting changes those filter chains.
 
 const (
 	// istioSecret has only the anchors of Istio's roots.

@@ -9,7 +9,9 @@ import (
 )
 
 // An owner may decide responses at the client because its servers could. Outside a boundary they get no request, so its routes keep
-// only the responses that an exporter inside has too. See docs/design/routing.md#an-owner-outside-a-boundary.
+// only the responses that an exporter inside has too.
+//
+// Its weights stay, or requests would reach a version that it has turned off.
 
 // filterResponses returns a copy of a route with only the CORS policy, fault and response headers that keep accepts.
 func filterResponses(r Linked, keep func(requestChange) bool) Linked {

@@ -13,6 +13,9 @@ import (
 )
 
 // rank orders endpoints by preference, field by field. Equal ranks share a priority, whatever their cluster.
+//
+// A retry can avoid a priority, but not a cluster. If one cluster has most endpoints of the last priority, an extra priority
+// therefore holds two slots of each cluster.
 type rank struct {
 	// Lost and drained clusters are a last resort, and not withdrawn: their endpoints may still serve.
 	lost, drained bool

@@ -20,6 +20,14 @@ import (
 
 // Connections that were made with a member's lost key close when its root CA is retired, and no others do. Routes end those
 // of HTTP ports, and the agent resets sessions. See docs/design/trust.md#closing-the-connections-of-a-lost-key.
+//
+// A route denies the next request and sends a GOAWAY. The agent reads the lost keys' issuers from the text that precedes the trust
+// anchors. The rotation waits until the pods that outlived their control plane's state have new certificates.
+//
+// Rejected alternatives:
+//   - Drain every filter chain, as a forced rotation does. It closes the sessions between all other clusters.
+//   - Close the member's connections that predate the retirement. It closes those of the new key too.
+//   - Allow only the member's current issuer. A proxy whose control plane is down would deny the member after its next rejoin.
 
 // issuerKey is the filter state with the issuer of the client's certificate, a space, and its URI SANs.
 const issuerKey = "isthmus.issuer"

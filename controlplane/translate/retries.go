@@ -16,7 +16,7 @@ import (
 )
 
 // A route's retry policy is compiled without its destinations. This file adds the limits that depend on them.
-// See docs/design/routing.md#retries.
+// See docs/reference/failover.md#retries.
 
 // dnsRetries is the default for a DNS name, whose number of addresses only Envoy knows. It is Istio's default.
 const dnsRetries = 2

@@ -16,6 +16,9 @@ import (
 // Spill-over by load is Envoy's weighted least-request balancing, which divides a weight by (active requests + 1)^loadBias.
 // The nearest pods weigh loadRatio times as much as the next, so the two get equal shares when a near pod has about 12 times
 // as many active requests. A larger ratio leaks less from busy pods that keep up, and queues longer at those that do not.
+//
+// It needs no load reports, but sees only the client's own requests. Spill-over for failed pods borrows pods from the next priority
+// by weight. Envoy's overprovisioning factor would also spill for starting pods, for ejections and across regions.
 const (
 	loadBias  = 4
 	loadRatio = 20_000

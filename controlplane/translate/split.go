@@ -11,6 +11,9 @@ import (
 
 // A destination is what an Envoy cluster's name has in the place of the subset: a subset, followed by the subsets that it falls
 // back on. Only siblings, which select the same pods in different locations, fall back on each other.
+//
+// A split between locations gives each destination the others at lower priorities. An aggregate cluster could neither share among
+// fallbacks nor rank a drained cluster last.
 const (
 	// fallbackMark precedes each fallback. No subset's name contains it.
 	fallbackMark = "~"

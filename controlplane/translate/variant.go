@@ -13,7 +13,9 @@ import (
 )
 
 // A route normally leads to its backend's Envoy cluster. It gets a variant of that cluster if the called host adds boundaries or
-// fallbacks, or if the client's Sidecar omits the backend. See docs/design/routing.md#variants-of-a-backend.
+// fallbacks, or if the client's Sidecar omits the backend.
+//
+// A variant has its own connection pool. Without variants, an exported route could lift the importer's boundary.
 
 // standIn is a port of another host, whose endpoints a backend falls back on in the clusters that lack the backend.
 type standIn struct {

@@ -16,6 +16,9 @@ import (
 // What an Envoy knows of a service's servers is made of them: take one away, and Envoy builds the service anew while
 // requests are under way. If at that moment the service also has fewer priorities, because the endpoints go too, Envoy 1.40
 // ends: a request that is tried again still reckons with those that were. So endpoints go at once, and who had them later.
+//
+// Envoy would crash if the cluster lost a priority during a retry. Recomputing priorities at every attempt would avoid that too, but
+// one dead pod would then send POSTs to another cluster.
 const lingers = xds.LongestRequest
 
 // server is a cluster that serves a name, or with an account one of those it serves it by.

@@ -31,6 +31,15 @@ var ErrOvertaken = errors.New("another control plane replica changed the state")
 
 // State keeps files in Secrets of the mesh's own namespace, so that a control plane has no volume. It implements trust/store's
 // Keeper. Each write names the version that was read or written before: who works with an older state writes nothing.
+//
+// Each file is compressed and split into Secrets named isthmus-state.PATH. The first holds the checksum and is written last, so a
+// file is replaced atomically. Callers write at these times:
+//
+//   - Keys, federation documents, the audit log and virtual IPs: before use, so a crash loses nothing.
+//   - Last valid versions: after a second. After a crash, the previous valid version may apply.
+//   - Slots: every 2 s. A new leader skips generations, so none is reused.
+//   - Issued certificates: every minute. Unrecorded ones are renewed, and a root CA rotation waits for that.
+//   - Imported catalogues, gateway addresses and JWT keys: every minute. A new leader fetches them again.
 type State struct {
 	client    *Client
 	root      string     // folder that names are relative to

@@ -13,6 +13,10 @@ import (
 //
 // The signer of such a document could have signed the same content as the one after prev, so a skip gives nobody new
 // powers. Only the hash link is missing, and with it the proof that prev is an ancestor.
+//
+// A skip could hide that one key has signed two histories. A peer that still has the member's version of the document sends its own
+// copy, and a difference raises an alarm and stops skips. Without such a peer, the member checks only that no removed member has
+// returned.
 func Skip(prev *Sealed, wire *documentpb.Signed) (*Sealed, error) {
 	s, err := open(wire)
 	if err != nil {

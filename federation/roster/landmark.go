@@ -12,6 +12,8 @@ import (
 // the documents around them. The oldest document is one too, so that each gap has a document before it.
 //
 // They have their own folder, because 0.3.0 does not start if the documents folder has a gap.
+//
+// An era ends with a change of the term, the authority cluster or the root CAs. Members retain 4 MiB of landmarks, and at least 16.
 const (
 	landmarksFolder = "landmarks"
 	// Beyond the newest leastLandmarks, landmarks stay while all fit in landmarkBytes. A rotation leaves up to 12.

@@ -1,5 +1,14 @@
 // Package trustlink manages SPIFFE federation with trust domains that are not members. On the authority cluster it creates
 // links and polls their bundle endpoints. On any member it can serve this federation's bundles.
+//
+// A new bundle is accepted automatically if it still has a trusted root CA. After five changes, a link may change its roots once
+// every 10 minutes. A link cannot acknowledge our new root CA, so a rotation waits five refresh intervals. Its clients have no
+// catalogue, so their SNI names no slot and reaches any pod.
+//
+// Rejected alternatives:
+//   - Envoy's SPIFFE validator. It can let one domain's CA vouch for another.
+//   - go-spiffe's bundle client. It follows redirects, and reads responses of any size.
+//   - Links' roots in the Workload API. Applications that merge all roots would treat the link as a member.
 package trustlink
 
 import (

@@ -18,6 +18,7 @@ vuln:
 	@VULNDB='$(VULNDB)' hack/vuln.sh $(VULN_MODULES)
 
 # Install from a clone and from an archive; check that releases are reproducible; build the Dockerfile (root).
+# It builds only this machine's target, unless ISTHMUS_TEST_TARGETS lists more.
 .PHONY: test-release
 test-release:
 	go test -C hack/images/push ./...

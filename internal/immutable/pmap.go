@@ -11,6 +11,12 @@ import (
 // It is made for state that one owner publishes and many readers compare: [Map.With] copies a dozen keys and the way to them
 // for each key it touches, and [Diff] looks at nothing that two maps share, so that both cost what changed and not what
 // there is. A key costs little more than itself and a pointer, in small maps too: there are many. There is no ordering.
+//
+// Rejected alternatives:
+//   - Cloning Go maps. Every health change would cost time in proportion to the mesh.
+//   - A version per key. Every reader would scan a table of versions.
+//   - A change log. A slow reader must start over, and two arbitrary states cannot be compared.
+//   - A library's tree. None that we examined compares maps at the cost of their difference.
 
 // A map is a trie of the keys' hashes: a leaf that grows beyond full keys becomes width nodes. Wider nodes are fewer, and
 // leave leaves with fewer keys where a map has just outgrown one; fuller leaves cost more to search and to copy.

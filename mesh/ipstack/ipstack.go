@@ -1,6 +1,14 @@
 // Package ipstack says which IP families a cluster's proxies carry, and what the mesh's own addresses are in each.
 //
 // See docs/design/ipv6.md.
+//
+// Each listener has a second socket for IPv6. One socket for both families would show IPv4 clients as mapped addresses, which IPv4
+// ranges in policies do not match.
+//
+// Hops between Envoy and the agent stay on IPv4 loopback.
+//
+// DNS returns the form of the primary family. For a ServiceEntry's host it follows the real address instead, because the kernel can
+// translate UDP and excluded ports only within a family.
 package ipstack
 
 import (

@@ -3,6 +3,10 @@
 // The member's agent parks mTLS connections at the hub (member.go). The hub's agent listens at the member's port (hub.go), and uses
 // each parked connection for one client (pool.go). A replica without one asks another (replicas.go). link.go has the protocol.
 // Clients' TLS passes through unchanged.
+//
+// A multiplexer would save a handshake per connection. But HTTP/2 and yamux encrypt twice, reached a quarter of the throughput in a
+// prototype, and let one lost packet delay all streams. Envoy's reverse tunnels are experimental, outside its security policy, and
+// carry only HTTP/2.
 package hubtunnel
 
 import (

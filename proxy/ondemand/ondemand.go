@@ -3,6 +3,14 @@
 // A DNS query is the usual trigger. A connection to a mesh address without a listener is the other: Envoy hands it to the agent,
 // which loads the host and hands it back (splice.go). The set of hosts (hosts.go) reads no clock and opens no socket; [Loader]
 // adds both. docs/design/xds.md#load-on-demand gives the reasons.
+//
+// Rejected alternatives:
+//   - Envoy's on-demand CDS and scoped routes. They cannot add a listener, and an unknown name waits for the whole timeout.
+//   - Every name in every agent. Memory would still grow with the mesh.
+//   - Sending all unknown connections to the agent. External traffic would need the agent and the control plane.
+//   - Learning the hosts from metrics. The first requests would have no mTLS, routes or failover.
+//   - One listener for all virtual IPs. It would be resent for every new service.
+//   - A listener for each pod of a headless Service. It costs more memory, and a pod that leaves would lose its connections.
 package ondemand
 
 import (

@@ -33,6 +33,13 @@ import (
 //
 // from_client and client_segment maintain client_closed likewise. They forget a connection at the sidecar's SYN, FIN or RST, and
 // at its first segment without [ipstack.HTTPPriority]: on a TCP port, Envoy passes a FIN on without loss.
+//
+// A close frame can end a segment of any length, and nftables reads only at fixed offsets, so classic BPF programs find it.
+//
+// Rejected alternatives:
+//   - Delaying every WebSocket's FIN, or one that follows recent data. A client that only listens would notice a crash late.
+//   - Dropping the segment with the FIN. It often carries the close frame too.
+//   - Finding the close frame in an Envoy filter. Envoy can read the frame and the FIN together.
 
 const (
 	// closeHold is how long after its close frame a server's FIN is hidden at most. The kernel retransmits the FIN of a closed

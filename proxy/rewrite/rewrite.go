@@ -1,7 +1,7 @@
 // Package rewrite keeps the configuration that Envoy gets in place of the control plane's.
 //
 // A [Driver] passes each changed resource through a list of steps, and stores only the last step's result. A step therefore needs
-// no cache. docs/design/workarounds.md#how-rewrites-run gives the reasons.
+// no cache. A resource that no step changes is stored once.
 package rewrite
 
 import (

@@ -13,6 +13,8 @@ const movedPerBatch = 128
 
 // movedSlots follows the SNI names whose pods changed at an east-west gateway. A connection stays with its pod, so importers
 // must reconnect, but only after Envoy has the change. See docs/design/routing.md#vacated-slots.
+//
+// Waiting for all gateways before publishing would let a hung one hold back every new pod.
 type movedSlots struct {
 	received map[string]bool // Envoy may not have these yet; owned by run
 

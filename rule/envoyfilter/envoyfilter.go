@@ -1,5 +1,10 @@
 // Package envoyfilter is what an EnvoyFilter compiles to: HTTP filters to insert, settings of routes, and a few settings of listeners.
 // Encoded messages have only fields that package config has checked. See docs/design/xds.md#envoyfilter.
+//
+// Settings may name no file and no internal Envoy cluster, which would expose the proxy's keys or its control connection. Lua can
+// reach both, so it needs an administrator's consent. Hosts that Istio merges stay separate, because merging would spread disabled:
+// true too. A security filter that cannot run denies traffic. One that matches nothing is only reported, because the safe order is to
+// apply a filter before its route.
 package envoyfilter
 
 import (

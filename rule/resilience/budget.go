@@ -61,6 +61,13 @@ const BudgetName = "isthmus.retries"
 // An earlier upstream filter must set the request header x-isthmus-sent to %UPSTREAM_HEADER_BYTES_SENT%. Without it, tries
 // that end in a reset or a timeout are not counted. The virtual host must set include_is_timeout_retry_header, or a
 // request whose last try timed out gets 503 instead of 504.
+//
+// Rejected alternatives:
+//   - Envoy's retry_budget. It fails requests during failover, and barely limits fast retries.
+//   - local_ratelimit. It depends on time instead of traffic.
+//   - admission_control. It replaces the application's response.
+//   - A second HTTP hop. It processes every request twice.
+//   - Counting a sample of responses. The limit would be random.
 func Budget() *luav3.Lua {
 	settings := fmt.Sprintf("local SECONDS, PERCENT, LEAST = %d, %d, %d\nlocal UNREACHED, CUT, REFUSED = %q, %q, %q\n",
 		BudgetInterval/time.Second, BudgetPercent, BudgetLeast, UnreachedHeader, CutHeader, RefusedHeader)

@@ -35,6 +35,10 @@ type nameConstraints struct {
 
 // onlySPIFFE returns the name constraints that permit a federation's SPIFFE IDs and no other name.
 // DNS names are excluded as the intermediate CAs do it, because Java cannot combine that form with any other.
+//
+// For the same reason, no common name looks like a host name, and Java rejects workloads under a corporate CA that is limited to DNS
+// domains. Permitting one unused name in all our CAs would satisfy it. But members require the empty exclusion, and Java rejects a
+// mix of both forms.
 func onlySPIFFE(federation string) nameConstraints {
 	name := func(tag int, value []byte) subtree {
 		return subtree{asn1.RawValue{Class: asn1.ClassContextSpecific, Tag: tag, Bytes: value}}

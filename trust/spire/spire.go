@@ -4,6 +4,12 @@
 // has given to the cluster is its UpstreamAuthority "disk". The files for that are written here (files.go). When the root
 // above the intermediate is another, SPIRE is made to follow (next.go decides, server.go calls), and whether it has is what
 // [Authority.Basis] says: a rotation of the root goes on only when certificates of workloads rest on the new one.
+//
+// On Kubernetes, each control plane pod has its own SPIRE server, with its state in memory, and the leader drives only its own.
+// Earlier servers' certificates stay valid, because each chain includes its SPIRE CA. A separate StatefulSet would need a copy of the
+// key, a volume and a network admin API, from which a missed rotation would lock the control plane out.
+//
+// SPIRE takes names from the certificate request, so the control plane checks both the request and the result.
 package spire
 
 import (

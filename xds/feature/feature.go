@@ -1,6 +1,16 @@
 // Package feature lists what a proxy can do, as it announces when it connects.
 //
 // A process's list never changes. A control plane ignores names that it does not know. See docs/design/xds.md#proxy-features.
+//
+// Release 0.8.0 adds some access logs, filters and routes in a second step, in its control plane or its agent. Three things keep it
+// from omitting or repeating that step beside this release:
+//
+//   - An agent announces the three names for which a control plane of 0.8.0 writes the same listeners as this one.
+//   - The versions of listeners and routes end in +final, so an agent of 0.8.0 leaves them unchanged, also in its cache. Agents omit
+//     the suffix when they report versions.
+//   - The reserve has another name and format. An agent and a control plane of different releases go without one.
+//
+// The agent serves a cache of 0.7.0 or earlier without those additions, until the control plane replaces it.
 package feature
 
 import (

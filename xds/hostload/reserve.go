@@ -16,6 +16,13 @@ import (
 
 // This file is the format of a sidecar's reserve: the compressed resources of the hosts that it could load. The agent reads
 // them only when the control plane does not respond. See docs/design/xds.md#the-reserve.
+//
+// Rejected alternatives:
+//   - Preloading every host. A host takes far more memory in Envoy.
+//   - One file with all hosts. Each changed rule would send all hosts to every sidecar.
+//   - Translating in the agent. Agents of different releases would give a rule different meanings.
+//   - A reserve in the form of 0.8.0. The agent would have to keep the second step of that release (see package feature), and the
+//     translator a second form.
 
 // prefix starts the names of the resources of a reserve in any format.
 const prefix = "/reserve"

@@ -13,7 +13,12 @@ import (
 //
 // A stalled stream holds its whole window, and that counts against the connection's window. Envoy renews a window only when
 // half of it has been consumed. The connection's window must therefore exceed twice the sum of its streams' windows.
-// See docs/design/routing.md#flow-control.
+//
+// A wide window is fast on a long link, and costs memory for each slow reader. Envoy has one window for all endpoints of an Envoy
+// cluster, so a host with both local and remote endpoints gets a size in between. Splitting such a host into two Envoy clusters would
+// double its cost in every sidecar.
+//
+// delayed_close_timeout is off, because any value either delays a close or cuts off a slow reader.
 
 const (
 	// ConnectionWindow is the largest that HTTP/2 allows, in bytes. It reserves no memory.

@@ -3,6 +3,9 @@
 // Envoy rejects a resource as a whole, and does not report which part is wrong. A [Quarantine] finds the object by
 // bisection (search.go), with copies of the resource that carry no traffic (probe.go). It then serves the resource with
 // that object disabled (disable.go). Each stream has its own Quarantine, so what a proxy claims affects no other proxy.
+//
+// Disabling an object everywhere would let one lying proxy disable any object. Blaming the last change fails after a restart, and
+// bisecting the live resource would break valid routes.
 package quarantine
 
 import (

@@ -13,6 +13,13 @@
 //	server.go   what is given
 //	client.go   how it is asked for
 //	pace.go     how often
+//
+// If the others have moved meanwhile, they dial the member and offer the documents. It cannot authenticate them, so it accepts at
+// most four such connections, and only while it has lost the authority cluster. Anyone can then learn the versions and hashes of its
+// documents, but cannot forge one.
+//
+// Trusting old root CAs until every member returns would defeat the rotation. A long-lived recovery certificate would be one more key
+// to steal, and giving a rejected peer the reason would inform an attacker.
 package catchup
 
 import (

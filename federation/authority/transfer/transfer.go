@@ -9,6 +9,9 @@
 //
 // If step 3 gives no response, the authority repeats it without keys until there is one. A closed transfer never opens
 // again, so a delayed request cannot make a second authority.
+//
+// If the former authority signed the new term's first document and died, that document could later outrank a restore, and name a
+// member that no longer has the keys.
 package transfer
 
 import (

@@ -3,6 +3,19 @@
 //
 // A [Table] stores these addresses and lays them over the document. A [Service] announces this cluster's addresses to the
 // members, asks the authority cluster to list them, and verifies the addresses of other members before it stores them.
+//
+// Two members that move at once exchange announcements through a third. If that one is too old to relay them, they use the signed
+// addresses in its gossip. Gossip can be replayed, so it replaces only addresses that do not respond, and is ignored if it predates
+// the current document.
+//
+// These limits apply to a member:
+//
+//   - Link-local, multicast, broadcast and unspecified addresses are rejected, also in DNS answers. Loopback is accepted only if the
+//     authority cluster's gateway uses it. Another member's address is rejected unless the claiming cluster responds there.
+//   - It may announce 5 changes at once, then one every 5 s. The latest announcement wins.
+//   - Each listed change creates a document. It may make 62 at once, then one every 5 hours. Larger documents lower that to 16, then
+//     one every 19 hours. A move beyond that limit still takes effect through announcements. A gateway with a DNS name needs no
+//     document when its IP address changes.
 package addresses
 
 import (

@@ -166,6 +166,12 @@ func (p *Plan) Listed(current mesh.CatalogueVersion) mesh.CatalogueVersion {
 
 // sameListing ignores which pods serve a service. Its gateway forwards an outdated slot to ready pods of the same kind, so an
 // idle importer needs to hear only when a kind gets its first ready pod or loses its last.
+//
+// A pod's kind consists of its subset labels and whether it has a sidecar. The zone counts too if a subset selects by it. In a
+// service with several service accounts, each slot is its own kind.
+//
+// The price is a gap after the last pod of a kind has gone, until the next fetch. A first request can fail in that gap, if the
+// importer knows no other kind. The sidecar's wait of 400 ms covers it for a near exporter.
 func sameListing(a, b *mesh.ExportedService) bool {
 	if a == b {
 		return true

@@ -21,6 +21,10 @@ spec: {hosts: ["*"], gateways: [public], http: [{route: [{destination: {host: fr
 
 // TestSoak changes pods, Services and rules constantly, under load and with short certificate lifetimes. No request may
 // fail, and no process may change by more than 10 % between a third of the duration and the end.
+//
+// That applies to its live heap, goroutines, descriptors and stored bytes, except for the stores that have their own limits. Each
+// figure is the mean of eight samples, one per minute, without the lowest and the highest. Some state needs 11 minutes to settle, so
+// a soak under 45 minutes can fail.
 func TestSoak(t *testing.T) {
 	if *soakFor < 5*time.Minute || *soakDir == "" {
 		t.Fatal("this test needs a lab of its own, -soak of at least 5m, and -soak-dir; run make soak")

@@ -1,6 +1,10 @@
 // Package keeper is the one process that owns a running lab. It is PID 1 of the lab's process namespace, so that its
 // end, however it comes, is the end of everything in the lab. It makes the networks, starts control planes and nodes,
 // serves the API servers to the host, does faults, and answers kubelab's other commands on a socket.
+//
+// The next up or down cleans up after it. Nothing is mounted on the host. Each cluster has its own bridge, and each node also
+// connects to the link's bridge. The lab supports cgroup v1 and v2, with or without CAP_SYS_RESOURCE. On v2 it enables controllers in
+// the root cgroup, and the last down disables those that nothing else uses.
 package keeper
 
 import (

@@ -7,6 +7,10 @@
 //	server.go    the service, and what a stream is sent
 //	endpoint.go  who may connect
 //	usage.go     what clients have, for they cannot acknowledge (pure)
+//
+// An application gets its proxy's SPIFFE ID with a separate key and an empty subject, so it cannot request xDS. It receives the real
+// root CAs, because OpenSSL rejects a local trust anchor without -partial_chain. It cannot acknowledge an update, so a rotation
+// allows it 5 s.
 package spiffe
 
 import (

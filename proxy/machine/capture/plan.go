@@ -1,9 +1,29 @@
 //go:build linux
 
 // Package capture redirects an existing service's traffic to a sidecar in the machine's own network. proxy/redirect does the same for
-// a pod, which shares its network with nothing. docs/design/machine-capture.md gives the reasons for the rules.
+// a pod, which shares its network with nothing.
 //
 // [Inspect] reads the machine, [NewPlan] decides, and [Run] keeps the result installed. [Check] finds what would break a sidecar.
+//
+// A machine's sidecar shares its network with SSH, a firewall and other services, and must break none of them:
+//
+//   - Capture is a separate process, so that nothing with CAP_NET_ADMIN accepts connections. The rules recognize the sidecar by its
+//     user, because a socket mark needs that capability.
+//   - Services are captured by user. nftables resolves a cgroup when a rule is installed, so such a rule would stop matching when the
+//     service restarts.
+//   - The sidecar is ready only once its rules work, so no client sends mTLS to the bare service.
+//   - The agent adds the port offset, so the control plane encodes a listener once for all sidecars.
+//   - Outbound IPv6 is reset only under REGISTRY_ONLY, because an existing service may depend on hosts without IPv4.
+//   - DNS queries get a conntrack zone. Pods use notrack, but a stateful firewall drops untracked replies.
+//   - systemd-resolved gets an interface, because nftables cannot redirect its Unix socket. Deleting the interface removes the mesh's
+//     routing domains.
+//   - The table is watched and reinstalled. With the owner flag it would survive flush ruleset, but disappear with its process on
+//     kernels without persist. Traffic would then bypass the sidecar.
+//   - The firewall is checked, not changed. An accept in one table does not override a drop in another, and the next reload would
+//     undo an edit. Excluding outbound differences automatically would bypass the egress policy.
+//
+// isthmus workload run uses a network namespace instead, which captures one command and its children, whatever their user. Its NAT
+// needs no routes from the surrounding network. Its watchdog, unlike a PID namespace, leaves process IDs and job control as they are.
 package capture
 
 import (

@@ -8,7 +8,18 @@
 //   - The init container (await.go) holds the pod back until it observes the redirect. While it waits, it listens on a
 //     socket in the pod's network namespace, where the agent finds it and installs the missing rules (repair.go).
 //
-// Only the init container is needed for safety. docs/design/injection.md gives the reasons.
+// Only the init container is needed for safety.
+//
+// A plugin that needs a token blocks every pod once that expires, including the pod that would renew it
+// (https://github.com/istio/istio/issues/60668).
+//
+// A pod that missed the plugin is repaired in place. Recreating it would lose pods without a controller, and need permission to
+// delete any pod. Searching /proc for it would need hostPID and SYS_PTRACE.
+//
+// Under CRI-O and Multus, every pod is repaired. They delete a pod's network with the configuration that created it. That would fail
+// if the configuration named a plugin that has been uninstalled.
+//
+// A terminating node agent leaves the plugin for its successor, unless it sees that its DaemonSet is gone or uses other directories.
 package cni
 
 import (

@@ -5,6 +5,17 @@
 // internal address as its name, and lists gateways as its additional addresses. Envoy tries the internal one after the first
 // gateway has failed or has taken 300 ms. The listener there reports the slot to the agent and closes the connection, and Envoy
 // goes on to the second gateway. docs/design/routing.md#closes-and-resets gives the reasons.
+//
+// An Istio gateway with a DNS name keeps the internal listener, because nothing but Envoy resolves that name. So do ports that
+// declare HTTP, where connecting directly would only save a few percent of CPU. The agent would lose the listener's log, which names
+// each connection's slot even for authorization checks. It would also lose the reason for a failed handshake, because Envoy reports
+// only the last address that it tried.
+//
+// Rejected alternatives:
+//   - Envoy's flag for resets on internal listeners. It takes ordinary closes for resets, and truncates responses.
+//   - One gateway address for each slot. Leaving a dead address would need the agent.
+//   - All gateway addresses for each slot. Envoy starts another handshake every 300 ms, which multiplies the load on a slow server.
+//   - SO_LINGER, so that an exiting gateway resets. It applies to every close, and discards unsent bytes.
 package direct
 
 import (

@@ -3,7 +3,9 @@
 //
 // Envoy crashes if it gets no descriptor for an upstream connection. Its limit on accepted connections does not prevent that:
 // each HTTP/2 stream can need an HTTP/1.1 connection, and an abandoned attempt keeps its connection to a stalled east-west
-// gateway. Envoy has no limit across clusters. See docs/design/routing.md#connection-limits.
+// gateway. Envoy has no limit across clusters.
+//
+// Dividing the descriptors among all Envoy clusters would reject one busy service while most are free.
 package upstreamlimit
 
 import (

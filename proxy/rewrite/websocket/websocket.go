@@ -7,7 +7,13 @@
 //
 // A twin costs as much memory as its original, so it exists only from the first handshake on. The routes for handshakes name it,
 // and Envoy's on-demand filter holds that handshake while it requests the twin from the agent; the translator writes both.
-// No control plane takes part. docs/design/routing.md#websockets gives the reasons.
+// No control plane takes part.
+//
+// Rejected alternatives:
+//   - Dedicated connections by default. In a burst, TLS handshakes time out and fail other users' requests.
+//   - Choosing the HTTP version per request. Outlier detection would still count the closes.
+//   - A twin for every host. It doubles the cost of hosts without WebSockets.
+//   - One twin for all hosts. Handshakes would lose failover and consistent hashing.
 package websocket
 
 import (

@@ -1,7 +1,11 @@
 // Package pathloss ends a busy TCP connection of Envoy whose path is lost, when TCP keepalive would end an idle one.
 //
 // Linux sends no keepalive probe while data is unacknowledged, and retransmits for about 15 minutes.
-// docs/design/routing.md#lost-paths says why no socket option replaces this package.
+//
+// Rejected alternatives:
+//   - TCP_USER_TIMEOUT. It also cuts off a reader that pauses.
+//   - TCP_RTO_MAX_MS. It needs Linux 6.15, and discards a closed socket's unsent bytes after a pause of about 20 s.
+//   - tcp_retries2. A pod cannot set it without privileges.
 package pathloss
 
 import (

@@ -1,4 +1,16 @@
 // Package revocation closes the open connections of peers whose trust domain or intermediate CA is no longer trusted.
+//
+// With CAP_NET_ADMIN, as in the demo, it uses SOCK_DESTROY. Sidecars in pods and on machines lack that capability, and trigger an
+// nftables rule instead. The edge proxy has no nftables rules, so Envoy resets the socket (package reset). An eviction also changes
+// the edge proxy's filter chains, which closes the inbound connections of all clusters after 30 s. Outbound sessions are found in
+// Envoy's reports of long sessions, which come every 20 s.
+//
+// Rejected alternatives:
+//   - Change the filter chain, or have one per member. It closes every client's connections, or every join changes every sidecar.
+//   - RBAC with CONTINUOUS enforcement. It keeps the rules from when the connection was opened, and never checks a client that only
+//     reads.
+//   - ext_authz for each connection. It delays all new connections and misses open ones.
+//   - pidfd_getfd. It needs ptrace, which containers forbid.
 package revocation
 
 import (

@@ -3,6 +3,8 @@
 // Envoy has only global connection limits, and a gateway has no capability to change the packet filter. The agent
 // therefore counts Envoy's sockets by source (sock_diag), and steers the SYNs of a source that exceeds its share to a
 // socket that never accepts (SO_ATTACH_REUSEPORT_CBPF). Neither needs a privilege, and neither touches the data path.
+//
+// A limit on the accept rate would instead hit the sidecars that reconnect after a restart.
 package sourcelimit
 
 import (

@@ -7,6 +7,21 @@
 // A suspect's silent HTTP/2 connections are reset before Envoy's own PING timeout would end them (giveup.go).
 // So are those without progress, which lets that timeout be long enough for a slow link (patience.go).
 // docs/design/routing.md#failure-detection gives the reasons.
+//
+// The control plane writes a PING timeout of 24 s, and the agent raises it to two minutes for the Envoy clusters whose connections it
+// ends. An agent that cannot end connections, or one of an earlier release, leaves the 24 s. A gap in this logic thus costs two
+// minutes. One such gap is a pod's port that two Services share, if only one of them has PINGs.
+//
+// Rejected alternatives:
+//   - Short timeouts only. They fail POSTs under a CPU limit, and each reconnect adds load.
+//   - A timeout that only the agent enforces. It cannot tell every socket's protocol, so it misses dead peers for minutes, or cuts
+//     healthy ones.
+//   - Ejection only. A large request cannot be retried, and a gateway can have more slots than a request has retries.
+//   - Active health checks. Every client would check every endpoint all the time.
+//   - Polling Envoy's /clusters. Its cost grows with the mesh, and it mistakes a slow application for a silent sidecar.
+//   - TCP_USER_TIMEOUT. The kernel of a frozen process still acknowledges packets.
+//   - Rarer PINGs within a cluster. Quiet streams would fail later, and a local handshake takes little time.
+//   - Only smaller buffers ahead of a PING. Each upload adds to the queue, so no size suits every link.
 package suspect
 
 import (

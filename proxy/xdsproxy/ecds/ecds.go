@@ -10,6 +10,16 @@
 //
 // So filters and routes take effect together, and Envoy rejects a bad filter as part of its route configuration.
 // docs/design/xds.md#filters-with-state gives the reasons.
+//
+// The control plane and the cache on disk know no slots. Envoy makes a slot's filters separately for TCP, for HTTP/3 and for clients
+// with sidecars. The routes keep a second copy of the RateLimits' buckets, which all three share. A request needs a token from both.
+//
+// Rejected alternatives:
+//   - Filters in the listener. A changed policy would close connections.
+//   - ECDS from the control plane. Routes and filters would arrive separately. A new route could serve without a filter that Envoy
+//     has rejected, and a filter could go before the DENY rule that replaces it.
+//   - VHDS. Envoy rebuilds the whole route configuration for each virtual host.
+//   - A route configuration for each host. Each host would have its own buckets.
 package ecds
 
 import (

@@ -1,4 +1,4 @@
-# Earlier commits as a control for the data path. test/README.md describes the rows and the columns.
+# Earlier commits as a control for the data path. compare_test.go describes the rows and the columns.
 # Run faults and bursts on earlier commits and on this build: OLD='commit ...' [ROWS=regexp]
 .PHONY: compare
 compare: build

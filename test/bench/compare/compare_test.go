@@ -1,5 +1,18 @@
 // Package compare runs the same faults and bursts on several builds, and prints the results side by side: `make compare`.
 // The load and the applications always come from this checkout. No figure fails the run.
+//
+// The rows are baseline, pods, killed, paused, frozen, link, undeclared, tcp, restarted, burst and limited. Each is a group of faults
+// or bursts, which rows_test.go lists and test/kit/testbed describes. A limited row gives the client's and the servers' sidecars 0.1
+// CPU each. The limited, undeclared and tcp rows send 40 requests/s.
+//
+// The result has a line for each row and build. It covers the time from the event until 1 s after its end.
+//
+//   - FAILED, P90, P99: the scheduled requests, which in a burst are those of other users. Latency counts from when a request was
+//     due.
+//   - CUT: how many of four long-lived sessions broke. The restarted and limited rows have none.
+//   - CPU MS: the CPU time of all sidecars and east-west gateways. A restarted gateway may drain for 30 s, so divide that row's time
+//     by REQUESTS.
+//   - BURST: the burst's connections: failures, and milliseconds until the first response.
 package compare
 
 import (
@@ -51,7 +64,7 @@ func BenchmarkCompare(b *testing.B) {
 		b.Run(one.name, func(b *testing.B) { one.measure(b, selected, &results) })
 	}
 	if len(results) == 0 && !b.Failed() {
-		b.Fatalf("no row matches ROWS=%s; test/README.md lists the rows", selected)
+		b.Fatalf("no row matches ROWS=%s; rows_test.go lists the rows", selected)
 	}
 	if err := results.write(os.Stdout); err != nil {
 		b.Fatal(err)

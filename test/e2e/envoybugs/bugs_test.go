@@ -58,6 +58,14 @@ func inspecting(t *testing.T) (*envoy, *atomic.Bool) {
 	}), received
 }
 
+// losesBytesBeforeFIN reproduces https://github.com/envoyproxy/envoy/issues/38765, which keeps the relay, the detection in the
+// agent and the delayed FIN. ListenerFilterBufferImpl::onFileEvent closes the socket on the event Closed before it looks at the
+// bytes. With these changes, the network filters would read the bytes and the FIN in order:
+//
+//  1. On Closed, peek first, and close only if no byte is waiting.
+//  2. Give the bytes to the listener filters as usual.
+//  3. If a filter then wants more, none can come. Continue as after a timeout where continue_on_listener_filters_timeout is set,
+//     and close otherwise.
 func losesBytesBeforeFIN(t *testing.T) bool {
 	e, received := inspecting(t)
 	c := e.dial()

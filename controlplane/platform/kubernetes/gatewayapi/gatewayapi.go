@@ -1,6 +1,20 @@
 // Package gatewayapi is the Kubernetes side of the Gateway API. The [Controller] runs in the leader, and writes the status of
 // classes, Gateways, ListenerSets and routes; package attach decides what that status says. The [Provisioner] runs under a service account of
 // its own, and gives each Gateway its Deployment and Service. The two communicate only through the API server.
+//
+// Injection supplies the container, so all gateways share their image settings and security context. The provisioner sets the replica
+// count once, under another field manager, so that users and autoscalers own it.
+//
+// The control plane reads listeners' Secrets through Roles that name them. Copies would spread the keys, and renewals would depend on
+// the provisioner.
+//
+// A ListenerSet's listeners become servers of its Gateway, so the translator has no case for them.
+//
+// Status describes what is served. The leader derives it from the proxies' snapshot, once that has the object's current generation.
+//
+// The provisioner follows Istio's revision labels, so each Gateway has one owner. It takes over Istio's objects in place, so a move
+// back needs nothing from Isthmus. A second Deployment would lose Istio's autoscaler and disruption budget, and need an ordered
+// hand-over.
 package gatewayapi
 
 import (

@@ -1,4 +1,8 @@
 // Package invite keeps a join token in a Secret for each row of the Helm value federation.invite whose cluster has never joined.
+//
+// Tokens from the chart would differ at every rendering, and end up in Git. The leader also validates the rows, because a chart could
+// only reject all of them. A restored authority cannot prove that a cluster never joined, so it withholds every waiting row until the
+// user removes it.
 package invite
 
 import (

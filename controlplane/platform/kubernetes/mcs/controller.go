@@ -4,6 +4,14 @@
 // objects.go, slices.go and conditions.go compute them from a snapshot, sync.go writes the differences, and ports.go allocates
 // the edge proxy's ports. shares.go limits what one member's exports use, and held.go keeps the IPs of withdrawn imports.
 // namespaces.go writes the exports of whole namespaces. docs/design/multicluster.md gives the reasons.
+//
+// kube-proxy uses every EndpointSlice of a Service, so the leader removes selectors and endpoints that others add.
+//
+// An import stays while state or a catalogue is merely missing. When it goes, its derived Service stays for a day without an owner or
+// endpoints, because another IP would break clients that resolve a name once.
+//
+// There is one edge port for each import and port, because after kube-proxy only the port identifies the service. All exporters share
+// it, so failover does not wait for new slices.
 package mcs
 
 import (
