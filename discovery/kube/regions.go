@@ -7,6 +7,8 @@ import (
 
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+
+	"isthmus.dev/isthmus/mesh"
 )
 
 // maxNodeRegions keeps a join request below its size limit.
@@ -20,7 +22,7 @@ func (c *Client) NodeRegions(ctx context.Context) ([]string, error) {
 	}
 	seen := map[string]bool{}
 	for _, node := range nodes.Items {
-		if region := node.Labels[corev1.LabelTopologyRegion]; region != "" {
+		if region := node.Labels[mesh.LabelRegion]; region != "" {
 			seen[region] = true
 		}
 	}

@@ -105,7 +105,7 @@ var portTables = []struct {
 		{"service.istio.io/canonical-revision app.kubernetes.io/version version", "Pod, WorkloadEntry", "The version in metrics. The first that is set applies."},
 		{"istio", "ingress and egress gateways", "The gateway's role, such as `ingressgateway` or `egressgateway`."},
 		{"topology.kubernetes.io/zone", "Node", "The zone of the node's pods. Subsets and `failoverPriority` can select by it."},
-		{"topology.kubernetes.io/region", "implicit", "For subsets and `failoverPriority`: the `--region` of the endpoint's cluster."},
+		{"topology.kubernetes.io/region", "Node", "A new member's default region. Subsets and `failoverPriority` see the member's region."},
 		{"topology.istio.io/cluster topology.istio.io/network", "implicit", "For subsets and `failoverPriority`: the name of the endpoint's cluster."},
 		{"networking.istio.io/gatewayPort topology.istio.io/controlPlaneClusters", "none", "Only `isthmus migrate` reads them: the port of Istio's east-west gateway, and the sign of a remote istiod."},
 		{"networking.istio.io/cluster", "Secret", "For `isthmus migrate`: the cluster of a remote Secret."},
