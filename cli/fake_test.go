@@ -68,6 +68,7 @@ func serveFake(socket, log string, cleanup func(func())) error {
 	adminrpc.RegisterTrustServer(server, f)
 	adminrpc.RegisterRootCertificationServer(server, fakeRoots{})
 	adminrpc.RegisterRestoresServer(server, fakeRestores{})
+	adminrpc.RegisterInspectionServer(server, fakeWorkloads{})
 	adminrpc.RegisterSecretsServer(server, f)
 	adminrpc.RegisterProgramServer(server, f)
 	adminrpc.RegisterObserversServer(server, f)

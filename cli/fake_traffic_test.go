@@ -2,6 +2,7 @@ package cli_test
 
 import (
 	"context"
+	"slices"
 
 	"google.golang.org/grpc"
 
@@ -58,7 +59,7 @@ func (f *fake) Edges(request *adminpb.EdgesRequest, stream grpc.ServerStreamingS
 	if err := f.note("Mesh/Edges", request); err != nil {
 		return err
 	}
-	if request.GetName() == "nobody" || request.GetName() == "payroll" {
+	if slices.Contains([]string{"nobody", "payroll", "tool", "tool.shop", "robot"}, request.GetName()) {
 		return stream.Send(&adminpb.EdgesResponse{SpanMs: 60_000})
 	}
 	web := &adminpb.Party{Cluster: "east", Namespace: "shop", Workload: "web-v1", Principal: "east.mesh.example.com/ns/shop/sa/web"}

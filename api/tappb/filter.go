@@ -6,6 +6,8 @@ import (
 	"strconv"
 	"strings"
 	"time"
+
+	"isthmus.dev/isthmus/mesh/clientname"
 )
 
 // DefaultMost is how many requests per second a tap reports unless the user sets a limit.
@@ -24,15 +26,17 @@ func ParseFilter(from, to, path, method, status, duration string) (*Filter, erro
 	}, err
 }
 
-// ParseSubject reads NAME or NAME.NAMESPACE; the latter where no namespace is given. A whole host is a name.
+// ParseSubject reads a name, see [clientname.Parse]. namespace applies if it has none. An address or a whole host is a name.
 func ParseSubject(text, namespace string) *Subject {
 	if text == "" {
 		return nil
 	}
-	if name, of, ok := strings.Cut(text, "."); ok && namespace == "" && !strings.Contains(of, ".") {
-		return &Subject{Name: name, Namespace: of}
+	client, _ := clientname.Parse(text, namespace) // what is no name matches no request
+	if len(client.Names) == 0 {
+		return &Subject{Name: text, Namespace: namespace}
 	}
-	return &Subject{Name: text, Namespace: namespace}
+	name := client.Likely()
+	return &Subject{Name: name.Name, Namespace: name.Namespace, Cluster: string(client.Cluster)}
 }
 
 // statuses reads 404, 5xx or >=400; most 0 is no bound.

@@ -15,6 +15,7 @@ import (
 	"isthmus.dev/isthmus/cli/command"
 	"isthmus.dev/isthmus/internal/exit"
 	"isthmus.dev/isthmus/internal/terminal"
+	"isthmus.dev/isthmus/mesh/clientname"
 )
 
 // edgeDoc is the calls from one workload for one service. Unknown is null.
@@ -55,7 +56,7 @@ func newEdges(g *command.Globals) *cobra.Command {
 	c := &cobra.Command{
 		Use:   "edges [NAME]",
 		Short: "Show traffic between clients and services",
-		Long: `Shows traffic in the last minute for each client and service. NAME limits the output to one workload
+		Long: `Shows traffic in the last minute for each client and service. NAME limits the output to one client
 or service, and -n limits it to one namespace. The client's proxy and the server's proxy both count
 each request:
 
@@ -79,25 +80,31 @@ seconds of traffic. "-" means unknown: other clusters report totals per service,
 			if err := command.CheckWindow(window); err != nil {
 				return err
 			}
-			request.Namespace, request.Name, request.WindowMs = g.Namespace, withoutKind(args), window.Milliseconds()
-			if request.GetHops() > 0 && request.GetName() == "" {
+			subject, err := parseSubject(strings.Join(args, ""), g.Namespace)
+			if err != nil {
+				return err
+			}
+			request.WindowMs, request.In = window.Milliseconds(), cmp.Or(request.In, string(subject.Cluster))
+			if request.GetHops() > 0 && len(args) == 0 {
 				return exit.Usagef("--hops requires the NAME of a workload or service")
 			}
 			return again(c.Context(), g, watch, func(ctx context.Context, cp command.Client) error {
-				r, err := adminrpc.Whole(cp.Mesh.Edges(ctx, request))
+				edges, err := rowsOf(ctx, cp, subject, true, func(name clientname.Name) ([]*adminpb.Edge, error) {
+					request.Namespace, request.Name = name.Namespace, name.Name
+					r, err := adminrpc.Whole(cp.Mesh.Edges(ctx, request))
+					warnPartial(&g.Printer, r.GetWarning())
+					if r.GetRest() > 0 {
+						g.Printer.Progressf("%d more not shown", r.GetRest())
+					}
+					return r.GetEdges(), err
+				})
+				if len(edges) == 0 && !watch && err == nil {
+					err = checkName(ctx, cp, &g.Printer, subject, "service", "workload")
+				}
 				if err != nil {
 					return err
 				}
-				if len(r.GetEdges()) == 0 && !watch {
-					if err := checkName(ctx, cp, &g.Printer, request.Namespace, request.Name, "service", "workload"); err != nil {
-						return err
-					}
-				}
-				warnPartial(&g.Printer, r.GetWarning())
-				if r.GetRest() > 0 {
-					g.Printer.Progressf("%d more not shown", r.GetRest())
-				}
-				return printEdges(&g.Printer, r.GetEdges())
+				return printEdges(&g.Printer, edges)
 			})
 		},
 	}

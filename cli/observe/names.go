@@ -1,44 +1,104 @@
 package observe
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
 	"strings"
 
 	"isthmus.dev/isthmus/api/adminpb"
+	"isthmus.dev/isthmus/api/tappb"
 	"isthmus.dev/isthmus/cli/command"
+	"isthmus.dev/isthmus/internal/exit"
 	"isthmus.dev/isthmus/internal/hint"
 	"isthmus.dev/isthmus/internal/terminal"
+	"isthmus.dev/isthmus/mesh"
+	"isthmus.dev/isthmus/mesh/clientname"
 )
 
-// kindAliases are kubectl's names for what statKinds lists.
-var kindAliases = map[string]string{
-	"svc": "service", "deploy": "workload", "deployment": "workload", "sts": "workload", "statefulset": "workload",
-	"ds": "workload", "daemonset": "workload",
-}
-
-// kindOf returns the kind that a word names, in the singular or the plural, or "".
+// kindOf returns the kind that a word names, in the singular or the plural or as kubectl does, or "".
 func kindOf(word string) string {
 	word = strings.ToLower(word)
-	for _, w := range []string{word, strings.TrimSuffix(word, "s")} {
-		if slices.Contains(statKinds, w) {
-			return w
-		}
-		if kind, ok := kindAliases[w]; ok {
+	for _, kind := range []string{word, strings.TrimSuffix(word, "s"), string(clientname.TypeOf(word))} {
+		if slices.Contains(statKinds, kind) {
 			return kind
 		}
 	}
 	return ""
 }
 
-// withoutKind returns the name in an optional argument NAME or, as in kubectl, TYPE/NAME.
-func withoutKind(args []string) string {
-	arg := strings.Join(args, "")
-	if kind, name, typed := strings.Cut(arg, "/"); typed && kindOf(kind) != "" {
-		return name
+// parseSubject reads the optional NAME of a command that shows traffic. Without one, it selects the namespace.
+func parseSubject(text, namespace string) (clientname.Client, error) {
+	client, err := command.ParseClient(cmp.Or(text, "-"), namespace)
+	if client.Kind != clientname.InMesh { // metrics know an address only as an external host
+		client.Names = []clientname.Name{{Namespace: namespace, Name: text}}
 	}
-	return arg
+	return client, err
+}
+
+// rowsOf returns the rows of the first reading of a name that has any. Metrics know only workloads and services, so the name of a
+// pod, an app label or a service account is then replaced by its workloads, if byPods is set.
+func rowsOf[T any](
+	ctx context.Context, cp command.Client, of clientname.Client, byPods bool, query func(clientname.Name) ([]T, error),
+) ([]T, error) {
+	literal := of.Names[len(of.Names)-1] // first, because an external host has dots
+	rows, err := query(literal)
+	if err != nil || len(rows) > 0 || literal.Name == "" {
+		return rows, err
+	}
+	for _, name := range of.Names[:len(of.Names)-1] {
+		if rows, _ := query(name); len(rows) > 0 { // a user may lack access to what only looks like a namespace
+			return rows, nil
+		}
+	}
+	if !byPods {
+		return rows, nil
+	}
+	all, err := command.Instances(ctx, cp, of)
+	for _, name := range workloadsOf(clientname.Select(all, of.Names...)) {
+		more, err := query(name)
+		if err != nil {
+			return nil, err
+		}
+		rows = append(rows, more...)
+	}
+	return rows, err
+}
+
+// workloadsOf returns the names that pods have in metrics.
+func workloadsOf(pods []clientname.Instance) (names []clientname.Name) {
+	for _, pod := range pods {
+		if name := (clientname.Name{Namespace: pod.Namespace, Name: pod.Workload}); !slices.Contains(names, name) {
+			names = append(names, name)
+		}
+	}
+	return names
+}
+
+// resolveSubject replaces a name that proxies do not know, such as a pod's, by the workload or the application of its pods.
+func resolveSubject(ctx context.Context, cp command.Client, s *tappb.Subject, clientOnly bool) error {
+	if s.GetName() == "" {
+		return nil
+	}
+	all, err := command.Instances(ctx, cp, clientname.Client{Cluster: mesh.ClusterName(s.GetCluster())})
+	pods := clientname.Select(all, clientname.Name{Namespace: s.GetNamespace(), Name: s.GetName()})
+	if len(pods) == 0 || slices.ContainsFunc(pods, func(p clientname.Instance) bool {
+		return p.Workload == s.GetName() || !clientOnly && slices.Contains(p.Services, s.GetName())
+	}) {
+		return err
+	}
+	workloads := workloadsOf(pods)
+	switch first := pods[0]; {
+	case len(workloads) == 1 && first.App != s.GetName():
+		s.Namespace, s.Name = first.Namespace, first.Workload
+	case !slices.ContainsFunc(pods, func(p clientname.Instance) bool { return p.App != first.App }):
+		s.Name = first.App
+	default:
+		names := terminal.Map(workloads, func(n clientname.Name) string { return n.Name + "." + n.Namespace })
+		return hint.Wrapf(exit.Usagef("%s names several applications", s.GetName()), "name one workload: %s", hint.Several(names, 5))
+	}
+	return nil
 }
 
 type named interface {
@@ -69,10 +129,16 @@ func knownNames(ctx context.Context, cp command.Client, kinds []string) (all []n
 
 // checkName explains an empty table for a name that no object of these kinds has. Other formats keep their empty list, for which
 // scripts wait.
-func checkName(ctx context.Context, cp command.Client, p *terminal.Printer, namespace, name string, kinds ...string) error {
+func checkName(ctx context.Context, cp command.Client, p *terminal.Printer, of clientname.Client, kinds ...string) error {
+	namespace, name := of.Names[len(of.Names)-1].Namespace, of.Names[len(of.Names)-1].Name
 	// An external host has a row only while it has traffic.
 	if name == "" || strings.Contains(name, ".") || p.Format != terminal.Table && p.Format != terminal.Wide {
 		return nil
+	}
+	if slices.Contains(kinds, "workload") {
+		if pods, _ := command.Instances(ctx, cp, of); len(clientname.Select(pods, of.Names...)) > 0 { // rowsOf has reported any error
+			return nil
+		}
 	}
 	known, err := knownNames(ctx, cp, kinds)
 	if err != nil {

@@ -16,6 +16,7 @@ import (
 	"isthmus.dev/isthmus/cli/command"
 	"isthmus.dev/isthmus/internal/exit"
 	"isthmus.dev/isthmus/internal/terminal"
+	"isthmus.dev/isthmus/mesh/clientname"
 	"isthmus.dev/isthmus/mesh/health"
 )
 
@@ -68,6 +69,7 @@ type connectionsDoc struct {
 // statFlags are those of stat and top.
 type statFlags struct {
 	request adminpb.StatRequest
+	subject clientname.Client
 	window  time.Duration
 }
 
@@ -93,11 +95,23 @@ func (f *statFlags) parse(g *command.Globals, args []string) error {
 	if err := command.CheckWindow(f.window); err != nil {
 		return err
 	}
-	f.request = adminpb.StatRequest{Kind: kind, Namespace: g.Namespace, WindowMs: f.window.Milliseconds()}
-	if len(args) > 1 {
-		f.request.Name = args[1]
+	var err error
+	if f.subject, err = parseSubject(strings.Join(args[1:], ""), g.Namespace); err != nil {
+		return err
+	}
+	name := f.subject.Likely()
+	f.request = adminpb.StatRequest{
+		Kind: kind, Namespace: name.Namespace, Name: name.Name, In: string(f.subject.Cluster), WindowMs: f.window.Milliseconds(),
 	}
 	return nil
+}
+
+// read returns the rows of the subject.
+func (f *statFlags) read(ctx context.Context, cp command.Client, p *terminal.Printer) ([]statDoc, error) {
+	return rowsOf(ctx, cp, f.subject, f.request.Kind == "workload", func(name clientname.Name) ([]statDoc, error) {
+		f.request.Namespace, f.request.Name = name.Namespace, name.Name
+		return readStats(ctx, cp, &f.request, p)
+	})
 }
 
 func newStat(g *command.Globals) *cobra.Command {
@@ -154,13 +168,13 @@ SNI name. Bytes are counted only when a connection closes. Connections are long-
 				return exit.Usagef("--why needs one service and its namespace: isthmus stat service NAME -n NAMESPACE --why")
 			}
 			return again(c.Context(), g, watch, func(ctx context.Context, cp command.Client) error {
-				docs, err := readStats(ctx, cp, &flags.request, &g.Printer)
+				docs, err := flags.read(ctx, cp, &g.Printer)
 				if err != nil {
 					return err
 				}
 				// A VirtualService has rows only while it has traffic.
 				if r := &flags.request; len(docs) == 0 && !watch && r.Kind != "route" {
-					if err := checkName(ctx, cp, &g.Printer, r.Namespace, r.Name, r.Kind); err != nil {
+					if err := checkName(ctx, cp, &g.Printer, flags.subject, r.Kind); err != nil {
 						return err
 					}
 				}

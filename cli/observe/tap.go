@@ -54,9 +54,8 @@ func newTap(g *command.Globals) *cobra.Command {
 		Use:   "tap [NAME]",
 		Short: "Stream live requests",
 		Long: `Prints one line per completed request until interrupted. NAME selects requests from or to one
-workload, application or service, and -n selects one namespace. --from and --to accept NAME or
-NAME.NAMESPACE. The control plane must run with --allow-tap. Proxies report requests only while this
-command runs.
+client or service, and -n selects one namespace. A pod's name selects its whole workload. The control
+plane must run with --allow-tap. Proxies report requests only while this command runs.
 
 The client's sidecar reports a request. Another cluster that serves it may also report the client,
 server, time and result, and more only with an ObserverGrant for "traces".
@@ -74,12 +73,18 @@ Above --max-rps, the command shows a sample. It never shows headers.`,
 				return exit.Usagef("tap prints one line per request; use -o json or table")
 			}
 			return command.Connected(c.Context(), g, func(ctx context.Context, cp command.Client) error {
+				f := request.GetFilter()
+				for _, s := range []*tappb.Subject{f.GetEither(), f.GetFrom(), f.GetTo()} {
+					if err := resolveSubject(ctx, cp, s, s == f.GetFrom()); err != nil {
+						return err
+					}
+				}
 				return printCalls(ctx, g, cp, request, flags.count)
 			})
 		},
 	}
 	f := c.Flags()
-	f.StringVar(&flags.from, "from", "", "show only requests from this workload or application")
+	f.StringVar(&flags.from, "from", "", "show only requests from this "+command.ClientUsage)
 	f.StringVar(&flags.to, "to", "", "show only requests to this service, workload or application")
 	f.StringVar(&flags.path, "path", "", "show only requests with this path prefix")
 	f.StringVar(&flags.method, "method", "", "show only requests with this HTTP method")
@@ -98,10 +103,15 @@ func (f *tapFlags) request(namespace string, args []string) (*adminpb.TapRequest
 	if f.count < 0 {
 		return nil, exit.Usagef("--count %d is negative", f.count)
 	}
+	for _, name := range append(args, f.from, f.to) {
+		if _, err := parseSubject(name, ""); err != nil {
+			return nil, err
+		}
+	}
 	filter, err := tappb.ParseFilter(f.from, f.to, f.path, f.method, f.status, f.least)
 	filter.Query = f.query
 	if len(args) > 0 {
-		filter.Either = tappb.ParseSubject(withoutKind(args), namespace)
+		filter.Either = tappb.ParseSubject(args[0], namespace)
 	} else if namespace != "" {
 		filter.Either = &tappb.Subject{Namespace: namespace}
 	}

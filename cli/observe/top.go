@@ -46,7 +46,7 @@ terminal, the table updates in place. With --at, it is printed once.`,
 			place := terminal.NewScreen(g.Printer.Out, g.Env)
 			defer place.Keep()
 			return again(c.Context(), g, g.At.IsZero(), func(ctx context.Context, cp command.Client) error {
-				docs, err := readStats(ctx, cp, &flags.request, &g.Printer)
+				docs, err := flags.read(ctx, cp, &g.Printer)
 				if err != nil {
 					return err
 				}

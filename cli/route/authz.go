@@ -4,7 +4,6 @@ import (
 	"context"
 	"encoding/json"
 	"net/netip"
-	"strings"
 
 	"github.com/spf13/cobra"
 
@@ -12,6 +11,7 @@ import (
 	"isthmus.dev/isthmus/cli/command"
 	"isthmus.dev/isthmus/internal/exit"
 	"isthmus.dev/isthmus/internal/terminal"
+	"isthmus.dev/isthmus/mesh/clientname"
 )
 
 func newAuthz(g *command.Globals) *cobra.Command {
@@ -46,16 +46,14 @@ func newAuthzCheck(g *command.Globals) *cobra.Command {
 	var from, to, method, ip, claims string
 	var headers []string
 	c := &cobra.Command{
-		Use:   "check --from NS/ACCOUNT[@CLUSTER] --to WORKLOAD[.NS][:PORT][/PATH]",
+		Use:   "check --from CLIENT --to WORKLOAD[.NS][:PORT][/PATH]",
 		Short: "Show whether a request is allowed, and which policy decides",
 		Long: `Checks whether a workload in this cluster would accept a request, by the export's list of clusters
 and the authorization policies. No request is sent.
 
-WORKLOAD is a pod's name, or a service account, "app" label or service, which selects the first
-instance that matches.
-
-With --from outside or an IP address, the request comes to an ingress gateway, and --to is
-HOST[:PORT][/PATH].
+If CLIENT or WORKLOAD names several pods, the first is used. A client without a pod in this cluster
+is named by its service account, and - is a plaintext client. With --from outside or an IP address,
+the request comes to an ingress gateway, and --to is HOST[:PORT][/PATH].
 
 Dry-run policies get a verdict of their own. The exit code follows the enforced policies: 0 if the
 request is allowed and 77 if it is denied.`,
@@ -63,7 +61,11 @@ request is allowed and 77 if it is denied.`,
   isthmus --context west authz check --from shop/caller@east --to reviews.shop:8080/admin --method DELETE`,
 		Args: cobra.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error {
-			request, err := authorizeRequest(g, from, to, ip, headers)
+			client, err := command.ParseClient(from, g.NamespaceOrDefault())
+			if err != nil {
+				return err
+			}
+			request, err := authorizeRequest(g, client, to, ip, headers)
 			if err != nil {
 				return err
 			}
@@ -72,6 +74,11 @@ request is allowed and 77 if it is denied.`,
 			}
 			refused := false
 			err = command.WithClient(c.Context(), g, func(ctx context.Context, cp command.Client) error {
+				if client.Kind == clientname.InMesh {
+					if request.Namespace, request.Account, err = command.ClientIdentity(ctx, cp, client); err != nil {
+						return err
+					}
+				}
 				response, err := cp.Mesh.Authorize(ctx, request)
 				if err != nil {
 					return err
@@ -87,7 +94,7 @@ request is allowed and 77 if it is denied.`,
 		},
 	}
 	flags := c.Flags()
-	flags.StringVar(&from, "from", "", "client: NAMESPACE/ACCOUNT[@CLUSTER]; - for a plaintext client; the word outside or an IP address for ingress traffic")
+	flags.StringVar(&from, "from", "", command.ClientUsage)
 	flags.StringVar(&to, "to", "", "destination: WORKLOAD[.NAMESPACE][:PORT][/PATH]")
 	flags.StringVar(&method, "method", "GET", "HTTP method")
 	flags.StringArrayVar(&headers, "header", nil, "request header, NAME=VALUE; repeatable")
@@ -99,7 +106,9 @@ request is allowed and 77 if it is denied.`,
 }
 
 // authorizeRequest reads the flags.
-func authorizeRequest(g *command.Globals, from, to, ip string, headers []string) (*adminpb.AuthorizeRequest, error) {
+func authorizeRequest(
+	g *command.Globals, client clientname.Client, to, ip string, headers []string,
+) (*adminpb.AuthorizeRequest, error) {
 	target, err := explainRequest(g, "-", to, headers, nil)
 	if err != nil {
 		return nil, err
@@ -110,20 +119,10 @@ func authorizeRequest(g *command.Globals, from, to, ip string, headers []string)
 	if _, err := netip.ParseAddr(ip); ip != "" && err != nil {
 		return nil, exit.Usagef("--ip %q is not an IP address", ip)
 	}
-	if _, err := netip.ParseAddr(from); err == nil {
-		request.Outside, request.Address = true, from
-		return request, nil
+	if client.Address.IsValid() {
+		request.Address = client.Address.String()
 	}
-	if from == "-" || from == outside {
-		request.Outside = from == outside
-		return request, nil
-	}
-	who, cluster, named := strings.Cut(from, "@")
-	namespace, account, ok := strings.Cut(who, "/")
-	if !ok || namespace == "" || account == "" || named && cluster == "" {
-		return nil, exit.Usagef("--from %q is not NAMESPACE/ACCOUNT[@CLUSTER]", from)
-	}
-	request.Namespace, request.Account, request.Cluster = namespace, account, cluster
+	request.Outside, request.Cluster = client.Kind == clientname.External, string(client.Cluster)
 	return request, nil
 }
 

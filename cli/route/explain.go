@@ -22,9 +22,6 @@ import (
 	"isthmus.dev/isthmus/internal/terminal"
 )
 
-// outside is a caller who is in no cluster.
-const outside = "outside"
-
 func newExplain(g *command.Globals) *cobra.Command {
 	c := &cobra.Command{Use: "explain", Short: "Explain how requests are routed", Example: "  isthmus --context east explain route --from storefront.shop --to reviews.shop.svc.clusterset.local:8080/"}
 	c.AddCommand(newExplainRoute(g), newExplainService(g))
@@ -89,7 +86,7 @@ func newExplainRoute(g *command.Globals) *cobra.Command {
 	var from, to, method, account, claims string
 	var headers, changes []string
 	c := &cobra.Command{
-		Use:   "route --from WORKLOAD[.NS] --to HOST[:PORT][/PATH]",
+		Use:   "route --from CLIENT --to HOST[:PORT][/PATH]",
 		Short: "Show which route, cluster and endpoints handle a request",
 		Long: `Traces one request through the configuration of a workload's sidecar: identity, listener, route,
 traffic shares, east-west gateway and authorization at the server. No request is sent.
@@ -99,16 +96,15 @@ endpoint health. MEASURED is the actual share of the workload's requests on the 
 last minute. If the two differ, the command queries the sidecar for the endpoints that outlier
 detection has ejected.
 
-WORKLOAD is a pod's name, or a service account, "app" label or service, which selects the first
-instance that matches. With --from outside or an IP address, the request comes to an ingress
-gateway.
+If CLIENT names several pods, the first is used. If it is "outside", an IP address or an ingress
+gateway, the request enters through a gateway.
 
 --if simulates a change without applying it, and is repeatable:
   cluster:NAME=gone       gateway:CLUSTER=gone     zone:CLUSTER/ZONE=gone   workload:NS/NAME=gone
-  link:A-B=cut            evict:NAME               file:PATH                weight:NS/ROUTE:SUBSET=W
+  link:A-B=cut            evict:NAME               file:PATH                weight:NS/NAME:SUBSET=W
   cluster:NAME=drained
-"file:" applies the resources in PATH. "weight:" sends W percent of the VirtualService ROUTE's
-traffic to SUBSET, and the other subsets share the rest.
+"file:" applies the resources in PATH. "weight:" sends W percent of a route's traffic to SUBSET, and
+its other destinations share the rest. If the object NAME has several routes, write NS/NAME/ROUTE.
 
 The exit code is 0 whether the request would succeed or fail. It is 1 if the workload or host does
 not exist.`,
@@ -134,7 +130,7 @@ not exist.`,
 		},
 	}
 	flags := c.Flags()
-	flags.StringVar(&from, "from", "", "client: INSTANCE[.NAMESPACE] or NAMESPACE/INSTANCE; the word outside or an IP address for ingress traffic")
+	flags.StringVar(&from, "from", "", command.ClientUsage)
 	flags.StringVar(&to, "to", "", "destination: HOST[:PORT][/PATH]")
 	flags.StringVar(&method, "method", "GET", "HTTP method")
 	flags.StringArrayVar(&headers, "header", nil, "request header, NAME=VALUE; repeatable")
@@ -148,8 +144,8 @@ not exist.`,
 
 // explainRequest reads the flags, and the files of changes.
 func explainRequest(g *command.Globals, from, to string, headers, changes []string) (*adminpb.ExplainRequest, error) {
-	if from == "" {
-		return nil, exit.Usagef("--from is empty")
+	if _, err := command.ParseClient(from, ""); err != nil {
+		return nil, err
 	}
 	request := &adminpb.ExplainRequest{From: from, Namespace: g.NamespaceOrDefault()}
 	if err := readTarget(request, to); err != nil {

@@ -10,6 +10,7 @@ import (
 	"isthmus.dev/isthmus/api/workloadpb"
 	"isthmus.dev/isthmus/internal/hint"
 	"isthmus.dev/isthmus/mesh"
+	"isthmus.dev/isthmus/mesh/clientname"
 	"isthmus.dev/isthmus/mesh/ipstack"
 	"isthmus.dev/isthmus/xds"
 )
@@ -47,45 +48,39 @@ func (q *question) who() error {
 
 // find gives the instance that a call is from; how says by what it was found, if not by its name.
 func (q *question) find() (w *mesh.Workload, how string, err error) {
-	var names []mesh.WorkloadName
-	if namespace, instance, ok := strings.Cut(q.call.From, "/"); ok { // as proxy status prints it
-		names = append(names, mesh.WorkloadName{Namespace: namespace, Name: instance})
-	} else if i := strings.LastIndexByte(q.call.From, '.'); i > 0 {
-		names = append(names, mesh.WorkloadName{Namespace: q.call.From[i+1:], Name: q.call.From[:i]})
+	client, err := clientname.Parse(q.call.From, q.call.Namespace)
+	if err != nil {
+		return nil, "", hint.Code(err, CodeGrammar)
 	}
-	names = append(names, mesh.WorkloadName{Namespace: q.call.Namespace, Name: q.call.From}) // a name may have dots
-	for _, name := range names {
-		if w := q.Snapshot.Workloads.At(name); w != nil {
-			return w, "", nil
-		}
+	if client.Kind != clientname.InMesh {
+		err := hint.Code(fmt.Errorf("%s is not a workload", q.call.From), CodeGrammar)
+		return nil, "", hint.Wrap(err, "a plaintext client has no route; 'isthmus authz check --from -' shows whether a server accepts it")
 	}
-	for _, name := range names {
-		if all := q.group(name); len(all) > 0 {
-			return all[0], fmt.Sprintf(" (%s is not an instance name; using the first of %d matching instances)", q.call.From, len(all)), nil
-		}
+	if client.Cluster != "" && client.Cluster != q.Snapshot.Identity.Self {
+		err := hint.Code(fmt.Errorf("%s is not a workload of this cluster, %s", q.call.From, q.Snapshot.Identity.Self), CodeNoWorkload)
+		return nil, "", hint.Wrapf(err, "the client's cluster routes its requests, so select cluster %s", client.Cluster)
 	}
-	missing := hint.Code(fmt.Errorf("workload %s does not exist in namespace %s of this cluster", names[0].Name, names[0].Namespace), CodeNoWorkload)
+	first := client.Names[0]
+	if w := q.Snapshot.Workloads.At(mesh.WorkloadName{Namespace: first.Namespace, Name: first.Name}); w != nil && first.Type == "" {
+		return w, "", nil // spares a forecast the list of all instances
+	}
+	var all []clientname.Instance
 	var known []string
-	for name := range q.Snapshot.Workloads.Keys() {
-		known = append(known, name.Name+"."+name.Namespace)
+	for name, w := range q.Snapshot.Workloads.All() {
+		all, known = append(all, clientname.InstanceOf(w, q.Snapshot.Serving.At(name))), append(known, name.Name+"."+name.Namespace)
 	}
-	return nil, "", hint.Wrap(missing, similar(names[0].Name+"."+names[0].Namespace, known,
-		"'isthmus get workloadentry -A' lists the workloads; --from accepts INSTANCE.NAMESPACE"))
-}
-
-// group are the instances that a name describes which is none's own, by name.
-func (q *question) group(name mesh.WorkloadName) []*mesh.Workload {
-	var out []*mesh.Workload
-	if b := q.Snapshot.Backends.At(mesh.ServiceName(name)); b != nil {
-		return b.Instances
-	}
-	for of, w := range q.Snapshot.Workloads.All() {
-		if of.Namespace == name.Namespace && (w.Labels["app"] == name.Name || w.ServiceAccount == name.Name) {
-			out = append(out, w)
+	if found := clientname.Select(all, client.Names...); len(found) > 0 {
+		if !strings.Contains(q.call.From, found[0].Pod) {
+			how = fmt.Sprintf(" (%s is not an instance name; using the first of %d matching instances)", q.call.From, len(found))
 		}
+		return q.Snapshot.Workloads.At(mesh.WorkloadName{Namespace: found[0].Namespace, Name: found[0].Pod}), how, nil
 	}
-	slices.SortFunc(out, func(a, b *mesh.Workload) int { return cmp.Compare(a.Name.Name, b.Name.Name) })
-	return out
+	if likely := client.Likely(); likely.Type != "" {
+		first = likely
+	}
+	missing := fmt.Errorf("workload %s does not exist in namespace %s of this cluster", first.Name, first.Namespace)
+	return nil, "", hint.Wrap(hint.Code(missing, CodeNoWorkload), similar(first.Name+"."+first.Namespace, known,
+		"'isthmus get workloadentry -A' lists the workloads; --from accepts INSTANCE.NAMESPACE"))
 }
 
 // where finds the virtual address of the host and the port, as the agent's DNS does (proxy/dns), or Kubernetes' for the names that it

@@ -16,7 +16,7 @@ import (
 	"isthmus.dev/isthmus/controlplane/world"
 	"isthmus.dev/isthmus/internal/hint"
 	"isthmus.dev/isthmus/mesh"
-	"isthmus.dev/isthmus/mesh/traffic"
+	"isthmus.dev/isthmus/mesh/clientname"
 	"isthmus.dev/isthmus/rule"
 	"isthmus.dev/isthmus/rule/admission"
 )
@@ -56,10 +56,11 @@ func objectOf(w *mesh.Workload) mesh.ObjectName {
 }
 
 func workloadSummary(z *analyze.Analyzer, w *mesh.Workload, online map[string]bool) *adminrpc.WorkloadSummary {
+	names := clientname.InstanceOf(w, z.Snapshot().Serving.At(w.Name))
 	out := &adminrpc.WorkloadSummary{
-		Namespace: w.Name.Namespace, Name: w.Name.Name, Workload: traffic.Of("", w).Workload, Kind: objectOf(w).Kind,
+		Namespace: w.Name.Namespace, Name: w.Name.Name, Workload: names.Workload, Kind: objectOf(w).Kind,
 		Connected: online[w.Name.String()], Ready: w.Ready, ServiceAccount: w.ServiceAccount, Zone: w.Zone,
-		Findings: link(z, objectOf(w)).GetFindings(),
+		Findings: link(z, objectOf(w)).GetFindings(), App: names.App, Services: names.Services,
 	}
 	if !w.Bare {
 		out.Proxy = string(w.Kind())
@@ -68,13 +69,6 @@ func workloadSummary(z *analyze.Analyzer, w *mesh.Workload, online map[string]bo
 	}
 	if w.Address.IsValid() {
 		out.Address = w.Address.String()
-	}
-	if serving := z.Snapshot().Serving.At(w.Name); serving != nil {
-		for _, service := range serving.Services {
-			if service.Outside == nil && service.Name.Namespace == w.Name.Namespace {
-				out.Services = append(out.Services, service.Name.Name)
-			}
-		}
 	}
 	return out
 }
