@@ -318,6 +318,13 @@ func analyzerCodes() []Code {
 				"so the member's traffic still passes through the hub. The hub sees service names and traffic volumes, but no plaintext.",
 			"Run `isthmus cluster set-gateway --via HUB` in the member with hubs inside the boundary, or exclude the member.",
 		},
+		{
+			"ISM0358", "Canary misses the short name", "",
+			"A route chooses versions only for a service's `clusterset.local` name, and this cluster also has the Service. " +
+				"Clients of the short name or the `cluster.local` name reach every version, even one with weight 0. " +
+				"A split between clusters is not reported.",
+			"Write the route and the DestinationRule for the short name, which covers both names.",
+		},
 		{CodeTwoAPIs, "VirtualService and Gateway API route for one host", "", "A VirtualService and an HTTPRoute or GRPCRoute route the same service. For the clients that both apply to, the VirtualService has no effect on that host, on any port.", "Keep the host's routes in one of the two APIs."},
 		{"ISM0248", "IP ranges cover only one family", "",
 			"An AuthorizationPolicy selects dual-stack pods, and lists only IPv4 or only IPv6 ranges. " +

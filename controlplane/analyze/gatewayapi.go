@@ -116,6 +116,7 @@ func (a *analysis) apiRoute(r *rule.Route) {
 	d.failure = "requests to this backend fail"
 	for _, t := range r.InMesh {
 		a.overridesVirtualServices(t)
+		a.shortNameBypass(t, t.Hosts[0], at(r.Origin, "spec.parentRefs"), "make the Service the route's parent: it covers both names")
 		for _, h := range a.governed(t.Hosts[0]) {
 			d.linked(t, h, t.Hosts[0], a.object.Namespace)
 		}

@@ -66,6 +66,8 @@ func (a *analysis) traffic(t *rule.Traffic, gated *rule.Gated, d *destinations) 
 			continue
 		}
 		a.protocols(t, name, hosts)
+		a.shortNameBypass(t, name, at(t.Origin, fmt.Sprintf("spec.hosts[%d]", i)),
+			"use the Service's short name in hosts, in the destinations and in the DestinationRule: it covers both names")
 		for _, h := range hosts {
 			d.linked(t, h, name, a.object.Namespace)
 		}
