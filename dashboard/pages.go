@@ -9,7 +9,6 @@ import (
 	"math"
 	"net/url"
 	"slices"
-	"strconv"
 	"strings"
 	"time"
 
@@ -267,33 +266,6 @@ func readTrust(ctx context.Context, c clients, a ask) (any, error) {
 		out.Ageless()
 	}
 	return out, err
-}
-
-// readExplanation asks what becomes of a call: from, host, port, path and method say which, each "if" what would be otherwise.
-func readExplanation(ctx context.Context, c clients, a ask) (any, error) {
-	q := a.said()
-	port, err := strconv.ParseUint(cmp.Or(q.Get("port"), "0"), 10, 16)
-	if err != nil {
-		return nil, status.Errorf(codes.InvalidArgument, "invalid port %q", q.Get("port"))
-	}
-	r := &adminpb.ExplainRequest{From: q.Get("from"), Namespace: q.Get("namespace"), Host: q.Get("host"), Port: uint32(port), Path: cmp.Or(q.Get("path"), "/"), Method: q.Get("method")}
-	r.Changes = changesOf(q)
-	answer, err := c.mesh.Explain(ctx, r)
-	return view.ExplanationOf(answer), err
-}
-
-// changesOf reads what would be otherwise. A file that is named there is none of this machine's: it is empty.
-func changesOf(q url.Values) (out []*adminpb.ExplainChange) {
-	for _, text := range q["if"] {
-		out = append(out, &adminpb.ExplainChange{Text: text})
-	}
-	return out
-}
-
-func readForecast(ctx context.Context, c clients, a ask) (any, error) {
-	q := a.said()
-	r, err := c.mesh.Forecast(ctx, &adminpb.ForecastRequest{Changes: changesOf(q), Namespace: "default"})
-	return view.ForecastOf(r), err
 }
 
 // readLosses finds what could be lost.

@@ -10,6 +10,7 @@ import (
 	"isthmus.dev/isthmus/api/adminpb"
 	"isthmus.dev/isthmus/config"
 	"isthmus.dev/isthmus/config/draft"
+	"isthmus.dev/isthmus/config/draft/preview"
 	"isthmus.dev/isthmus/dashboard/view"
 	"isthmus.dev/isthmus/mesh/redact"
 )
@@ -53,7 +54,7 @@ func withoutCredentials(o *adminpb.Object) *adminpb.Object {
 	return o
 }
 
-// readDraft shows what other weights would do: w are the weights, from is who calls, any caller if it is empty.
+// readDraft shows what other weights would do: w are the weights, and route is whose.
 func readDraft(ctx context.Context, c clients, a ask) (any, error) {
 	q := a.said()
 	weights, err := draft.ParseWeights(q.Get("w"))
@@ -68,7 +69,7 @@ func readDraft(ctx context.Context, c clients, a ask) (any, error) {
 	if len(old.GetObjects()) == 0 {
 		return nil, status.Errorf(codes.NotFound, "%s %s/%s not found", kind, a.namespace, name)
 	}
-	next, err := draft.Weigh(old.GetObjects()[0], weights)
+	next, err := draft.Weigh(old.GetObjects()[0], q.Get("route"), weights)
 	if err != nil {
 		return nil, err
 	}
@@ -80,35 +81,15 @@ func readDraft(ctx context.Context, c clients, a ask) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	preview, err := c.preview(ctx, next, q.Get("from"))
-	if err != nil {
-		return nil, err
+	shown, unavailable := preview.Of(ctx, c.mesh, next, &adminpb.ExplainRequest{From: q.Get("from")})
+	var moved *adminpb.ForecastResponse
+	// A forecast moves all requests of a sidecar to the host, so it is right only if this route handles them all.
+	if _, all, _ := draft.RoutesOf(next.Old); len(all) == 1 && next.Route.Matches == 0 && !shown.Gateway {
+		moved, err = c.mesh.Forecast(ctx, &adminpb.ForecastRequest{Changes: []*adminpb.ExplainChange{next.Change()}, Namespace: a.namespace})
 	}
-	moved, err := c.mesh.Forecast(ctx, &adminpb.ForecastRequest{Changes: []*adminpb.ExplainChange{next.Change()}, Namespace: a.namespace})
-	return view.DraftOf(next, difference, tried, preview, moved), err
-}
-
-// preview asks what becomes of a caller's requests to the rule's first host, now and then.
-func (c clients) preview(ctx context.Context, next draft.Draft, from string) (out draft.Preview, err error) {
-	if from == "" {
-		proxies, err := c.mesh.ProxyStatus(ctx, &adminpb.ProxyStatusRequest{})
-		if err != nil {
-			return out, err
-		}
-		if from, err = draft.AnyCaller(proxies, next.Old.GetNamespace()); err != nil {
-			return out, err
-		}
+	out := view.DraftOf(next, difference, tried, shown, moved)
+	if unavailable != nil { // a route without clients in this cluster can still be changed
+		out.Unavailable = status.Convert(unavailable).Message()
 	}
-	route, err := draft.RouteOf(next.Old)
-	if err != nil {
-		return out, err
-	}
-	call := &adminpb.ExplainRequest{From: from, Namespace: next.Old.GetNamespace(), Host: draft.FullHost(append(route.Hosts, "")[0], next.Old.GetNamespace()), Path: "/", Method: "GET"}
-	now, err := c.mesh.Explain(ctx, call)
-	if err != nil {
-		return out, err
-	}
-	call.Changes = []*adminpb.ExplainChange{next.Change()}
-	then, err := c.mesh.Explain(ctx, call)
-	return draft.PreviewOf(now, then), err
+	return out, err
 }

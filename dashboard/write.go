@@ -10,6 +10,7 @@ import (
 	"isthmus.dev/isthmus/config/draft"
 	"isthmus.dev/isthmus/dashboard/view"
 	"isthmus.dev/isthmus/internal/exit"
+	"isthmus.dev/isthmus/internal/hint"
 )
 
 // longestChange bounds what a page sends, in bytes.
@@ -21,6 +22,7 @@ type routeChange struct {
 	Version int64 `json:"version"`
 	// Weights are "v1=50,v2=50"; empty: an earlier version comes back, To or the one before.
 	Weights string `json:"weights"`
+	Route   string `json:"route"` // whose weights they are, see [draft.Weigh]
 	To      int64  `json:"to"`
 }
 
@@ -28,7 +30,8 @@ type routeChange struct {
 func (s *Server) changeRoute(w http.ResponseWriter, r *http.Request) (err error) {
 	var said routeChange
 	defer func() {
-		s.audit(r, "change-route", err, "route", r.PathValue("namespace")+"/"+r.PathValue("name"), "weights", said.Weights, "to", said.To)
+		object := r.PathValue("namespace") + "/" + r.PathValue("name")
+		s.audit(r, "change-route", err, "route", object, "weights", said.Weights, "to", said.To, "field", said.Route)
 	}()
 	if err := s.mayWrite(r); err != nil {
 		return err
@@ -75,8 +78,9 @@ func (c routeChange) of(versions []*adminpb.Object) (next draft.Draft, err error
 	if len(versions) > 0 && c.Weights != "" {
 		var weights map[string]uint32
 		if weights, err = draft.ParseWeights(c.Weights); err == nil {
-			next, err = draft.Weigh(versions[0], weights)
+			next, err = draft.Weigh(versions[0], c.Route, weights)
 		}
+		err = hint.Code(err, exit.CodeUsage) // a page takes a server error for an unknown outcome
 	} else {
 		next, _, err = draft.Back(versions, c.To)
 	}

@@ -86,6 +86,7 @@ func TestChangeRoute(t *testing.T) {
 		{"a page of others", address, foreign, `{"version":7,"weights":"v1=50,v2=50"}`, http.StatusForbidden, "", "90 10"},
 		{"who does not say where it comes from", address, none, `{"version":7,"weights":"v1=50,v2=50"}`, http.StatusForbidden, "not_admitted", "90 10"},
 		{"not 100 together", address, page, `{"version":7,"weights":"v1=50,v2=60"}`, http.StatusBadRequest, "add up to 110", "90 10"},
+		{"no such route", address, page, `{"version":7,"route":"http[1]","weights":"v1=100"}`, http.StatusBadRequest, "has no route", "90 10"},
 		{"half a change", address, page, `{"version":7,`, http.StatusBadRequest, "invalid request body", "90 10"},
 		{"a huge one", address, page, `{"weights":"` + strings.Repeat("a", longestChange) + `"}`, http.StatusBadRequest, "invalid request body", "90 10"},
 		{"there is nothing to go back to", address, page, `{"version":7}`, http.StatusNotFound, "no_such_version", "90 10"},

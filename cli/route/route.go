@@ -2,6 +2,7 @@
 package route
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"path"
@@ -82,15 +83,15 @@ func newRouteGet(g *command.Globals) *cobra.Command {
 				if err != nil && len(routes) == 0 {
 					return err
 				}
-				var route draft.Route
+				var written []draft.Route
 				if object != nil {
-					if route, err = draft.RouteOf(object); err != nil {
+					if _, written, err = draft.RoutesOf(object); err != nil {
 						return err
 					}
 				}
 				return g.Printer.Print(routesView(routes, func(p *terminal.Printer) {
 					if object != nil {
-						printDestinations(p, route)
+						printDestinations(p, written)
 						p.Printf("\n")
 					}
 					printRoutes(p, routes)
@@ -150,21 +151,17 @@ func printRoutes(p *terminal.Printer, routes []routeDoc) {
 }
 
 // printDestinations prints the routes of a VirtualService.
-func printDestinations(p *terminal.Printer, route draft.Route) {
-	grid, before := terminal.NewGrid("ROUTE", "MATCHES", "DESTINATION", "SUBSET", "WEIGHT"), ""
-	for _, d := range route.Destinations {
-		name, matches, weight := d.Route, "all", ""
-		if d.Matches > 0 {
-			matches = fmt.Sprint(d.Matches)
+func printDestinations(p *terminal.Printer, routes []draft.Route) {
+	grid := terminal.NewGrid("ROUTE", "MATCHES", "DESTINATION", "SUBSET", "WEIGHT")
+	for _, r := range routes {
+		title, match := r.Title(), cmp.Or(r.Match, "all")
+		if len(r.Destinations) == 0 {
+			grid.Row(title, match, "", "", "")
 		}
-		if d.Weight != nil {
-			weight = fmt.Sprint(*d.Weight)
+		for _, d := range r.Destinations {
+			grid.Row(title, match, d.Host, d.Subset, fmt.Sprint(d.Weight))
+			title, match = "", ""
 		}
-		if name == before {
-			name, matches = "", ""
-		}
-		before = d.Route
-		grid.Row(name, matches, d.Host, d.Subset, weight)
 	}
 	grid.Print(p, "no routes")
 }

@@ -1,35 +1,40 @@
 package route
 
 import (
+	"cmp"
 	"context"
+	"fmt"
+	"strings"
 
 	"github.com/spf13/cobra"
 
 	"isthmus.dev/isthmus/api/adminpb"
 	"isthmus.dev/isthmus/cli/command"
 	"isthmus.dev/isthmus/config/draft"
+	"isthmus.dev/isthmus/config/draft/preview"
 	"isthmus.dev/isthmus/internal/terminal"
 )
 
 func newSetWeight(g *command.Globals) *cobra.Command {
-	var preview bool
-	var from, to string
+	var previews bool
+	var which, from, to string
 	c := &cobra.Command{
 		Use:   "set-weight [KIND/]NAME SUBSET=W[,SUBSET=W...]",
 		Short: "Shift traffic between the subsets or backends of a route",
-		Long: `Sets the subset weights of a VirtualService. The weights must add up to 100. A subset that is not
-yet a destination is added to the catch-all route, which starts a canary. A route with match
-conditions and a single destination is not changed. Name a destination without a subset by its
-Service.
+		Long: `Sets the weights of one route of a VirtualService. They must add up to 100. Name a destination by its
+subset, or by its Service if it has none. A new destination is added, which starts a canary.
 
-For a Gateway API route, such as an HTTPRoute, name its backends instead of subsets: SERVICE,
-SERVICE.NAMESPACE or serviceimport/NAME. The route must list them already. A name without KIND/ means
+For a Gateway API route, such as an HTTPRoute, name the backends of one rule: SERVICE,
+SERVICE.NAMESPACE or serviceimport/NAME. The rule must list them already. A name without KIND/ means
 a VirtualService if there is one.
 
---preview shows the traffic shares of the first workload in the namespace, or of --from, before and
-after the change.`,
+If several routes have these destinations, nothing is changed until you name one with --route. A
+route with a match and a single destination counts only if no other does.
+
+--preview shows the traffic shares before and after the change. It uses a request that the route
+matches, from a sidecar or from the route's gateway.`,
 		Example: `  isthmus --context west route set-weight reviews -n shop v1=90,v2=10
-  isthmus --context west route set-weight reviews -n shop v1=50,v2=50 --preview
+  isthmus --context west route set-weight reviews -n shop v1=50,v2=50 --route checkout --preview
   isthmus --context west route set-weight httproute/reviews -n shop reviews=90,serviceimport/reviews=10`,
 		Args: cobra.ExactArgs(2),
 		RunE: func(c *cobra.Command, args []string) error {
@@ -42,20 +47,25 @@ after the change.`,
 				if err != nil {
 					return err
 				}
-				next, err := draft.Weigh(object, weights)
+				next, err := draft.Weigh(object, which, weights)
 				if err != nil {
 					return err
 				}
-				if preview {
+				if previews {
 					return printPreview(ctx, &g.Printer, cp, next, from, to)
 				}
-				return put(ctx, &g.Printer, cp, next, "now has weights "+draft.Text(weights))
+				what := "now has weights " + draft.Text(weights)
+				if _, all, _ := draft.RoutesOf(object); len(all) > 1 { // Weigh has read it
+					what += " in route " + next.Route.Title()
+				}
+				return put(ctx, &g.Printer, cp, next, what)
 			})
 		},
 	}
-	c.Flags().BoolVar(&preview, "preview", false, "show the resulting traffic shares; change nothing")
-	c.Flags().StringVar(&from, "from", "", "with --preview: the client workload, INSTANCE[.NAMESPACE]")
-	c.Flags().StringVar(&to, "to", "", "with --preview: the destination, HOST[:PORT][/PATH] (default: the route's first host)")
+	c.Flags().StringVar(&which, "route", "", "the route or rule to change: its name, or its position as in 'isthmus route get'")
+	c.Flags().BoolVar(&previews, "preview", false, "show the resulting traffic shares; change nothing")
+	c.Flags().StringVar(&from, "from", "", "with --preview, the "+command.ClientUsage)
+	c.Flags().StringVar(&to, "to", "", "with --preview, the destination: HOST[:PORT][/PATH]")
 	return c
 }
 
@@ -80,10 +90,13 @@ func put(ctx context.Context, p *terminal.Printer, cp command.Client, next draft
 
 // previewDoc is what set-weight --preview prints in JSON.
 type previewDoc struct {
-	Object string     `json:"object"`
-	From   string     `json:"from"`
-	Host   string     `json:"host"`
-	Shares []shiftDoc `json:"shares"`
+	Object   string            `json:"object"`
+	Route    string            `json:"route"`
+	From     string            `json:"from"`
+	Host     string            `json:"host"`
+	Request  string            `json:"request"` // the method and the path; empty for a connection
+	Shares   []shiftDoc        `json:"shares"`
+	Findings []command.Finding `json:"findings"`
 }
 
 // shiftDoc is the part of a caller's requests that a zone gets, 0..1; an empty cluster is nobody.
@@ -96,43 +109,34 @@ type shiftDoc struct {
 }
 
 func printPreview(ctx context.Context, p *terminal.Printer, cp command.Client, next draft.Draft, from, to string) error {
-	namespace := next.Old.GetNamespace()
-	if from == "" {
-		proxies, err := cp.Mesh.ProxyStatus(ctx, &adminpb.ProxyStatusRequest{})
-		if err != nil {
-			return err
-		}
-		if from, err = draft.AnyCaller(proxies, namespace); err != nil {
-			return err
-		}
-	}
-	if to == "" {
-		route, err := draft.RouteOf(next.Old)
-		if err != nil {
-			return err
-		}
-		to = draft.FullHost(append(route.Hosts, "")[0], namespace)
-	}
-	request := &adminpb.ExplainRequest{From: from, Namespace: namespace, Method: "GET"}
-	if err := readTarget(request, to); err != nil {
+	given := &adminpb.ExplainRequest{From: from}
+	if _, err := command.ParseClient(cmp.Or(from, "-"), ""); err != nil {
 		return err
 	}
-	now, err := cp.Mesh.Explain(ctx, request)
+	if to != "" {
+		if err := readTarget(given, to); err != nil {
+			return err
+		}
+	}
+	if !strings.ContainsAny(to, "/?") {
+		given.Path = ""
+	}
+	shown, err := preview.Of(ctx, cp.Mesh, next, given)
 	if err != nil {
 		return err
 	}
-	request.Changes = []*adminpb.ExplainChange{next.Change()}
-	then, err := cp.Mesh.Explain(ctx, request)
-	if err != nil {
-		return err
+	tried, _ := cp.Config.Apply(ctx, next.Request(true)) // a user who may not write still gets the shares
+	doc := previewDoc{
+		Object: draft.Name(next.Old), Route: next.Route.ID, From: shown.From, Host: shown.Host, Request: shown.Request,
+		Shares: []shiftDoc{}, Findings: command.FindingsOf(tried.GetFindings()),
 	}
-	preview := draft.PreviewOf(now, then)
-	doc := previewDoc{Object: draft.Name(next.Old), From: preview.From, Host: preview.Host, Shares: []shiftDoc{}}
-	for _, s := range preview.Shifts {
+	for _, s := range shown.Shifts {
 		doc.Shares = append(doc.Shares, shiftDoc{s.Cluster, terminal.Optional(s.Zone), terminal.Optional(s.Subset), s.Now, s.Then})
 	}
 	return p.Print(terminal.View{Doc: doc, Names: []string{doc.Object}, Text: func(p *terminal.Printer) {
-		p.Progressf("this preview shows how requests from %s to %s would be split; nothing was changed", terminal.Clean(doc.From), terminal.Clean(doc.Host))
+		command.PrintFindings(p, p.Progressf, doc.Findings)
+		p.Progressf("%s", terminal.Clean(fmt.Sprintf("this preview shows how route %s would split %s from %s to %s; nothing was changed",
+			next.Route.Title(), cmp.Or(doc.Request, "connections"), doc.From, doc.Host)))
 		grid := terminal.NewGrid("CLUSTER", "ZONE", "SUBSET", "BEFORE", "AFTER")
 		for _, s := range doc.Shares {
 			grid.Row(s.Cluster, terminal.Value(s.Zone), terminal.Value(s.Subset), terminal.Percent(s.Now), terminal.Percent(s.Then))

@@ -72,7 +72,7 @@ if the file were applied there too. A dry-run policy is judged as if it were enf
 
 --if is repeatable and accepts:
   cluster:NAME=gone       gateway:CLUSTER=gone     zone:CLUSTER/ZONE=gone   workload:NS/NAME=gone
-  link:A-B=cut            evict:NAME               file:PATH                weight:NS/ROUTE:SUBSET=W
+  link:A-B=cut            evict:NAME               file:PATH                weight:NS/NAME:SUBSET=W
   cluster:NAME=drained`,
 		Example: "  isthmus --context east whatif --if cluster:north=gone\n  isthmus --context west whatif --if file:policy.yaml -n shop",
 		Args:    cobra.NoArgs,
@@ -153,7 +153,7 @@ func docOfForecast(r *adminpb.ForecastResponse, factor float64) forecastDoc {
 	}
 	for _, c := range r.GetClusters() {
 		doc.Clusters = append(doc.Clusters, forecastClusterDoc{c.GetName(), c.GetBefore(), c.GetAfter(), c.Factor})
-		if c.GetFactor() > factor {
+		if c.GetFactor() > factor || c.Factor == nil && c.GetBefore() == 0 && c.GetAfter() > 0 { // it has no load now
 			doc.Heavier = append(doc.Heavier, c.GetName())
 		}
 	}

@@ -15,7 +15,6 @@ import (
 	"sigs.k8s.io/yaml"
 
 	"isthmus.dev/isthmus/api/adminpb"
-	"isthmus.dev/isthmus/config"
 	"isthmus.dev/isthmus/internal/hint"
 )
 
@@ -25,16 +24,8 @@ type Draft struct {
 	Old *adminpb.Object
 	// Next is the other text, JSON.
 	Next []byte
-}
-
-// Weigh gives subsets of a VirtualService other weights, see [config.Weigh], or the backends of a Gateway API route.
-func Weigh(old *adminpb.Object, weights map[string]uint32) (Draft, error) {
-	if config.IsRoute(old.GetKind()) {
-		next, err := weighBackends(old, weights)
-		return Draft{old, next}, err
-	}
-	next, err := config.Weigh(old.GetJson(), weights)
-	return Draft{old, next}, err
+	// Route is the one whose weights change, as it is now. It is zero for a rollback.
+	Route Route
 }
 
 // Back puts an earlier version of an object in the place of the present one: that before it, or the one whose number is to. versions has
@@ -51,7 +42,7 @@ func Back(versions []*adminpb.Object, to int64) (Draft, int64, error) {
 		name := versions[0].GetName()
 		return Draft{}, 0, hint.Wrap(hint.Code(fmt.Errorf("%s has no such earlier version", name), "no_such_version"), "list the stored versions: isthmus route history "+name)
 	}
-	return Draft{versions[0], versions[i].GetJson()}, versions[i].GetVersion(), nil
+	return Draft{Old: versions[0], Next: versions[i].GetJson()}, versions[i].GetVersion(), nil
 }
 
 // Name is what findings and versions call an object: "Kind namespace/name".
@@ -108,7 +99,7 @@ func ParseWeights(said string) (map[string]uint32, error) {
 }
 
 func usage(format string, args ...any) error {
-	return hint.Code(fmt.Errorf(format, args...), config.CodeWeights)
+	return hint.Code(fmt.Errorf(format, args...), "usage")
 }
 
 // Text is how people read weights: "v1 90, v2 10".
@@ -120,9 +111,11 @@ func Text(weights map[string]uint32) string {
 	return strings.Join(out, ", ")
 }
 
-// Preview is where the calls of one workload to one host go, and where they would.
+// Preview is where requests of one route go, and where they would.
 type Preview struct {
 	From, Host string
+	Gateway    bool   // From is a gateway, and the requests come from outside
+	Request    string // the method and the path
 	Shifts     []Shift
 }
 
@@ -133,23 +126,18 @@ type Shift struct {
 	Now, Then             float64
 }
 
-// PreviewOf compares what becomes of a call now with what would after [Draft.Change].
-func PreviewOf(now, then *adminpb.ExplainResponse) Preview {
-	return Preview{now.GetFrom(), now.GetHost(), shifts(now, then)}
-}
-
 // Change is the draft as something that would be otherwise.
 func (d Draft) Change() *adminpb.ExplainChange {
 	return &adminpb.ExplainChange{Text: "file:" + d.Old.GetName(), Yaml: d.Next}
 }
 
-// shifts puts the shares of two answers beside each other: those of now first, in their order.
-func shifts(now, then *adminpb.ExplainResponse) []Shift {
+// Shifts puts the shares of a host before and after a change beside each other: those of now first, in their order.
+func Shifts(host string, now, then []*adminpb.ExplainShare) []Shift {
 	out := []Shift{}
-	for i, answer := range []*adminpb.ExplainResponse{now, then} {
-		for _, s := range answer.GetShares() {
+	for i, shares := range [][]*adminpb.ExplainShare{now, then} {
+		for _, s := range shares {
 			subset := s.GetSubset()
-			if service := firstLabel(s.GetHost()); subset == "" && service != firstLabel(answer.GetHost()) {
+			if service := firstLabel(s.GetHost()); subset == "" && service != firstLabel(host) {
 				subset = service
 			}
 			at := slices.IndexFunc(out, func(d Shift) bool {
@@ -171,24 +159,4 @@ func shifts(now, then *adminpb.ExplainResponse) []Shift {
 func firstLabel(host string) string {
 	label, _, _ := strings.Cut(host, ".")
 	return label
-}
-
-// AnyCaller is a workload of the namespace, or of another if it has none.
-func AnyCaller(proxies *adminpb.ProxyStatusResponse, namespace string) (string, error) {
-	found := ""
-	for _, p := range proxies.GetProxies() {
-		if p.GetKind() != "sidecar" {
-			continue
-		}
-		if strings.HasPrefix(p.GetInstance(), namespace+"/") {
-			return p.GetInstance(), nil
-		}
-		if found == "" {
-			found = p.GetInstance()
-		}
-	}
-	if found == "" {
-		return "", hint.Wrap(hint.Code(errors.New("this cluster has no workload that could send the request"), "no_such_workload"), "start a workload, or run the command in a cluster that has clients")
-	}
-	return found, nil
 }

@@ -5,11 +5,13 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
+	"strings"
 
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
 	"isthmus.dev/isthmus/api/adminpb"
+	"isthmus.dev/isthmus/api/rpc/adminrpc"
 	"isthmus.dev/isthmus/config"
 	"isthmus.dev/isthmus/controlplane/explain"
 	"isthmus.dev/isthmus/internal/hint"
@@ -56,6 +58,35 @@ func (s *meshServer) Explain(ctx context.Context, request *adminpb.ExplainReques
 			s.ejected(ctx, answer, out)
 			s.noteUnloaded(answer, out)
 		}
+	}
+	return out, nil
+}
+
+// PreviewRoute explains a request that one route handles, before and after changes. It changes nothing.
+func (s *meshServer) PreviewRoute(ctx context.Context, r *adminrpc.PreviewRouteRequest) (*adminrpc.PreviewRouteResponse, error) {
+	if s.config.Proxies == nil {
+		return s.UnimplementedMeshServer.PreviewRoute(ctx, r)
+	}
+	before, after, err := s.changed(ctx, r.GetChanges(), r.GetNamespace())
+	if err != nil {
+		return nil, err
+	}
+	object := mesh.ObjectName{Kind: r.GetKind(), Namespace: namespaceOf(r.GetNamespace()), Name: r.GetName()}
+	given := explain.Call{From: r.GetFrom(), Host: r.GetHost(), Port: r.GetPort(), Path: r.GetPath()}
+	call, now, err := explain.Sample(before, object, r.GetRoute(), given)
+	if err != nil {
+		return nil, asStatus(err)
+	}
+	then, err := explain.Explain(after, call)
+	if err != nil {
+		return nil, asStatus(err)
+	}
+	out := &adminrpc.PreviewRouteResponse{
+		From: now.From.Name + "." + now.From.Namespace, Gateway: now.Outside != "", Host: string(now.Host),
+		Now: wireAnswer(now).GetShares(), Then: wireAnswer(then).GetShares(),
+	}
+	if path, _, _ := strings.Cut(call.Path, "?"); len(now.Routes) > 0 { // a connection has no request
+		out.Request = call.Method + " " + path
 	}
 	return out, nil
 }
@@ -140,7 +171,7 @@ func claimsOf(text string) (map[string]any, error) {
 func callOf(r *adminpb.ExplainRequest) explain.Call {
 	call := explain.Call{
 		From: r.GetFrom(), Namespace: namespaceOf(r.GetNamespace()), Account: r.GetAccount(), Host: r.GetHost(), Port: r.GetPort(),
-		Path: r.GetPath(), Method: r.GetMethod(),
+		Path: r.GetPath(), Method: r.GetMethod(), Enters: true,
 	}
 	for _, h := range r.GetHeaders() {
 		call.Headers = append(call.Headers, explain.Header{Name: h.GetName(), Value: h.GetValue()})

@@ -6,13 +6,13 @@ import (
 	"strconv"
 	"strings"
 
-	"isthmus.dev/isthmus/config"
+	"isthmus.dev/isthmus/config/draft"
 	"isthmus.dev/isthmus/internal/hint"
 	"isthmus.dev/isthmus/mesh"
 )
 
 // Grammar is what --if takes, in addition to cluster:NAME=drained.
-const Grammar = "cluster:NAME=gone, gateway:CLUSTER=gone, workload:NS/NAME=gone, zone:CLUSTER/ZONE=gone, link:A-B=cut, evict:NAME, weight:NS/ROUTE:SUBSET=W, file:PATH"
+const Grammar = "cluster:NAME=gone, gateway:CLUSTER=gone, workload:NS/NAME=gone, zone:CLUSTER/ZONE=gone, link:A-B=cut, evict:NAME, weight:NS/NAME[/ROUTE]:SUBSET=W and, on the command line, file:PATH"
 
 // maxChanges of one question.
 const maxChanges = 100
@@ -35,7 +35,7 @@ const (
 	ZoneGone     Kind = "zone"     // A is the cluster, B the zone: nothing in it answers
 	LinkCut      Kind = "link"     // A and B: the clusters at its ends joined by "-", which names may have in them too
 	Evict        Kind = "evict"    // A: the federation no longer has it
-	Weight       Kind = "weight"   // A is the namespace, B the VirtualService, Subset gets W of 100
+	Weight       Kind = "weight"   // A is the namespace, B the VirtualService or Gateway API route; Subset gets W of 100
 	File         Kind = "file"     // A is the path: objects as if applied
 
 	ClusterDrained Kind = "drain" // A: its operator has drained it
@@ -45,6 +45,7 @@ const (
 type Change struct {
 	Kind   Kind
 	A, B   string
+	Route  string // of a Weight; empty: the only one that can be meant
 	Subset string
 	W      uint32
 	// Content of a File. It is the caller's to read.
@@ -98,9 +99,10 @@ func parseWeight(c Change, text, rest string) (Change, error) {
 	var ok2, ok3 bool
 	var number string
 	c.A, c.B, ok2 = strings.Cut(rule, "/")
+	c.B, c.Route, _ = strings.Cut(c.B, "/")
 	c.Subset, number, ok3 = strings.Cut(rest, "=")
 	if !ok1 || !ok2 || !ok3 || c.A == "" || c.B == "" || c.Subset == "" {
-		return Change{}, wrong(text, "expected weight:NS/ROUTE:SUBSET=W")
+		return Change{}, wrong(text, "expected weight:NS/NAME[/ROUTE]:SUBSET=W")
 	}
 	w, err := strconv.ParseUint(number, 10, 32)
 	if err != nil || w > 100 {
@@ -114,8 +116,10 @@ func parseWeight(c Change, text, rest string) (Change, error) {
 func Objects(changes []Change) []mesh.ObjectName {
 	var out []mesh.ObjectName
 	for _, c := range changes {
-		if name := (mesh.ObjectName{Kind: config.KindVirtualService, Namespace: c.A, Name: c.B}); c.Kind == Weight && !slices.Contains(out, name) {
-			out = append(out, name)
+		for _, kind := range draft.Kinds() {
+			if name := (mesh.ObjectName{Kind: kind, Namespace: c.A, Name: c.B}); c.Kind == Weight && !slices.Contains(out, name) {
+				out = append(out, name)
+			}
 		}
 	}
 	return out

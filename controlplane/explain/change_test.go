@@ -37,6 +37,7 @@ func TestParseChange(t *testing.T) {
 		{"link:ab=cut", explain.Change{}, "not two clusters"},
 		{"cluster:=gone", explain.Change{}, "name is missing"},
 		{"workload:ratings-1=gone", explain.Change{}, "not two names"},
+		{"weight:shop/a/http[1]:v2=50", explain.Change{Kind: explain.Weight, A: "shop", B: "a", Route: "http[1]", Subset: "v2", W: 50}, ""},
 		{"weight:shop/reviews=50", explain.Change{}, "expected weight:"},
 		{"weight:shop/reviews:v2=101", explain.Change{}, "from 0 to 100"},
 		{"weight:shop/reviews:v2=-1", explain.Change{}, "from 0 to 100"},
@@ -92,6 +93,7 @@ func TestWhatIf(t *testing.T) {
 		{"both are gone", []string{"cluster:north=gone", "gateway:west=gone"}, "", reviews, map[string]int{"v1": 90, "v2": 10}},
 		{"a weight, the others share the rest", []string{"weight:shop/reviews:v2=50"}, "", reviews, map[string]int{"north eu-c v1": 50, "north eu-c v2": 50}},
 		{"all weights", []string{"weight:shop/reviews:v1=25", "weight:shop/reviews:v2=75"}, "", reviews, map[string]int{"north eu-c v1": 25, "north eu-c v2": 75}},
+		{"of a named route", []string{"weight:shop/reviews/http[1]:v2=100"}, "", reviews, map[string]int{"north eu-c v2": 100}},
 		{"all of it", []string{"weight:shop/reviews:v2=100"}, "", reviews, map[string]int{"north eu-c v2": 100}},
 		{"an instance is gone", []string{"workload:shop/ratings-1=gone"}, "", ratings, map[string]int{"east eu-b": 100}},
 		{"a zone of this cluster is gone", []string{"zone:east/eu-a=gone"}, "", ratings, map[string]int{"east eu-b": 100}},
@@ -172,7 +174,7 @@ func TestNoSuchChange(t *testing.T) {
 	if _, err := explain.Apply(east(t), make([]explain.Change, 101), nil, ""); hint.CodeOf(err) != explain.CodeGrammar {
 		t.Errorf("101 changes: got %v", err)
 	}
-	if got := explain.Objects(many); len(got) != 1 || got[0] != object(config.KindVirtualService, "reviews") {
+	if got := explain.Objects(many); len(got) != 1+len(config.RouteKinds()) || got[0] != object(config.KindVirtualService, "reviews") {
 		t.Errorf("objects that are needed: %v", got)
 	}
 }

@@ -8,23 +8,28 @@
 //
 // The files, one a step: outside.go (how callers from outside get in), resolve.go (who calls, what address), listener.go, route.go, match.go and action.go, balance.go (shares of
 // endpoints), endpoint.go (whom an endpoint is), peer.go (gateway, identity), inbound.go and rbac.go (may it), which check.go asks alone. change.go
-// is what may be asked with "if", whatif.go and weight.go what would be. Whatever of Envoy it does not know is an error and
+// is what may be asked with "if", whatif.go and weight.go what would be,
+// sample.go finds a call for a route. Whatever of Envoy it does not know is an error and
 // never a guess.
 package explain
 
 import (
+	"net/netip"
+
 	"isthmus.dev/isthmus/controlplane/translate/build"
 	"isthmus.dev/isthmus/controlplane/world"
 	"isthmus.dev/isthmus/mesh"
+	"isthmus.dev/isthmus/mesh/clientname"
 	"isthmus.dev/isthmus/mesh/traffic"
 	"isthmus.dev/isthmus/xds"
 )
 
 // Call is the question.
 type Call struct {
-	// From is [Outside], or an address there; or an instance as "name.namespace", or "name" in Namespace. What is no instance's name may be the service account, the
-	// label "app" or the service of several; the first by name is meant.
+	// From is the client, see [clientname.Parse]. Of several instances, the first by name is meant.
 	From string
+	// Enters makes a From that names a gateway mean an external client of that gateway.
+	Enters bool
 	// Namespace of From where that has none.
 	Namespace string
 	// Account that calls instead of the instance's own; empty: its own.
@@ -35,6 +40,10 @@ type Call struct {
 	// Path begins with "/" and may have a query; empty is "/". Method empty is GET. Headers have lower-case names.
 	Path, Method string
 	Headers      []Header
+	// RoutingOnly skips the policies of gateways and servers. The JWT counts as verified.
+	RoutingOnly bool
+	// ServerName is the SNI of a client that encrypts the connection itself; empty: none.
+	ServerName string
 	// Claims are those of a token that it brings along, rightly signed; nil: none.
 	Claims map[string]any
 	dryRun bool // see [caller]
@@ -155,11 +164,15 @@ func Explain(m Mesh, call Call) (*Answer, error) {
 	}
 	q := &question{Mesh: m, call: call}
 	q.out.Verdict, q.out.Path = NoRoute, call.Path
-	if address, is := call.outside(); is {
-		return q.enterBy(address)
+	if client, _ := clientname.Parse(call.From, call.Namespace); client.Kind == clientname.External { // who reports a bad name
+		return q.enterBy(client.Address, nil)
 	}
 	if err := q.who(); err != nil {
 		return nil, err
+	}
+	if call.Enters && q.caller.Ingress {
+		q.out.Steps = nil
+		return q.enterBy(netip.Addr{}, q.caller)
 	}
 	if pods, err := q.headlessPods(); err != nil {
 		return nil, err
@@ -197,6 +210,10 @@ func (q *question) deliver(targets []target) error {
 		chosen = append(chosen, some...)
 	}
 	q.share(chosen)
+	if q.call.RoutingOnly {
+		q.out.Verdict = Forwarded
+		return nil
+	}
 	verdict, err := q.peers(chosen)
 	q.out.Verdict = verdict
 	return err

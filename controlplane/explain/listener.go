@@ -37,7 +37,7 @@ func (q *question) listen(to netip.AddrPort) (*flow, error) {
 		return nil, err
 	}
 	if ok {
-		sni := "" // what a handshake would ask for: of a pattern it says where the connection goes
+		sni := q.call.ServerName // what a handshake would ask for: of a pattern it says where the connection goes
 		if mesh.IsPattern(q.out.Host) {
 			sni = strings.ToLower(q.call.Host)
 		}

@@ -158,9 +158,7 @@ func matchHeader(h *routev3.HeaderMatcher, r request) (string, error) {
 		if !there && !h.GetTreatMissingHeaderAsEmpty() {
 			return "header " + h.GetName() + " is missing", nil
 		}
-		if want = describe(m.StringMatch); !there { // the dashboard sends no headers
-			want = redact.Value(h.GetName(), want)
-		}
+		want = redact.Value(h.GetName(), describe(m.StringMatch))
 		ok, err = matchString(m.StringMatch, value)
 	case *routev3.HeaderMatcher_RangeMatch:
 		if !there && !h.GetTreatMissingHeaderAsEmpty() {

@@ -23,12 +23,6 @@ import (
 // Outside stands in [Call.From] for a caller who is in no cluster; so does an address, which says from where.
 const Outside = "outside"
 
-// outside tells whether a call is from outside, and from which address as far as that is said.
-func (c *Call) outside() (address netip.Addr, is bool) {
-	address, err := netip.ParseAddr(c.From)
-	return address, err == nil || c.From == Outside
-}
-
 // door is the ingress gateway by which a call gets in.
 type door struct {
 	workload *mesh.Workload
@@ -45,7 +39,8 @@ type door struct {
 }
 
 // enterBy follows a call from outside to what an ingress gateway makes of it; from there on the gateway is a caller like others.
-func (q *question) enterBy(address netip.Addr) (*Answer, error) {
+// A nil gateway is any.
+func (q *question) enterBy(address netip.Addr, gateway *mesh.Workload) (*Answer, error) {
 	if q.Snapshot.Identity == nil {
 		return nil, alone()
 	}
@@ -53,7 +48,7 @@ func (q *question) enterBy(address netip.Addr) (*Answer, error) {
 		return nil, hint.Wrap(hint.Code(errors.New("an external client has no service account"), CodeGrammar), "omit --as")
 	}
 	q.out.Host = mesh.Host(strings.ToLower(strings.TrimSuffix(q.call.Host, ".")))
-	d, err := q.findDoor()
+	d, err := q.findDoor(gateway)
 	if err != nil {
 		return nil, err
 	}
@@ -81,10 +76,10 @@ func (q *question) enterBy(address netip.Addr) (*Answer, error) {
 }
 
 // findDoor chooses the gateway, the first by name that has a server for the host, and the server.
-func (q *question) findDoor() (*door, error) {
+func (q *question) findDoor(only *mesh.Workload) (*door, error) {
 	var all []*door
 	for _, w := range q.Snapshot.Workloads.All() {
-		if w.Ingress {
+		if w.Ingress && (only == nil || w.Name == only.Name) {
 			d := &door{workload: w, fronts: build.FrontsOf(q.Snapshot, w)}
 			d.server = serverFor(d.fronts, q.out.Host, q.call.Port)
 			all = append(all, d)
@@ -219,6 +214,10 @@ func (q *question) admit(e *entry) (bool, error) {
 		if answer, err := preflight(found[0].route, c.request); err != nil || answer != "" {
 			return true, err // CORS precedes the policies
 		}
+	}
+	if q.call.RoutingOnly {
+		d.claims = q.call.Claims
+		return true, nil
 	}
 	r, err := filters(q.state, e.chain, c)
 	if err != nil {

@@ -17,8 +17,13 @@ func TestMismatchShowsNoCredential(t *testing.T) {
 		header, _ := matchHeader(&routev3.HeaderMatcher{
 			Name: name, TreatMissingHeaderAsEmpty: true, HeaderMatchSpecifier: &routev3.HeaderMatcher_StringMatch{StringMatch: exact},
 		}, request{})
-		if strings.Contains(parameter, "hunter2") != shown || strings.Contains(header, "hunter2") != shown {
-			t.Errorf("%s: %s; %s", name, parameter, header)
+		guessed, _ := matchHeader(&routev3.HeaderMatcher{
+			Name: name, HeaderMatchSpecifier: &routev3.HeaderMatcher_StringMatch{StringMatch: exact},
+		}, request{headers: map[string][]string{name: {"guess"}}})
+		for _, why := range []string{parameter, header, guessed} {
+			if strings.Contains(why, "hunter2") != shown {
+				t.Errorf("%s: %s", name, why)
+			}
 		}
 	}
 }

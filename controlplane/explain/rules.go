@@ -145,6 +145,11 @@ func (q *question) tcpOrigin() Origin {
 		return Origin{}
 	}
 	if p, ok := h.Port(q.out.Port); ok {
+		for _, r := range translate.TLSRules(h, p, rules) {
+			if slices.ContainsFunc(r.Names, func(name string) bool { return exampleOf(name) == q.call.ServerName }) {
+				return originOf(r.Origin)
+			}
+		}
 		if r := translate.TCPRule(h, p, rules); r != nil {
 			return originOf(r.Origin)
 		}

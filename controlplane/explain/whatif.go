@@ -31,7 +31,7 @@ func Apply(state world.Folded, changes []Change, objects map[mesh.ObjectName]con
 		o.ClusterDomain, o.IPStack = settings.Domain(), settings.Stack()
 		objects[name] = o
 	}
-	weighed := map[mesh.ObjectName]bool{}
+	weighed := map[[3]string]bool{}
 	for _, c := range changes {
 		var updates []mesh.Update
 		var err error
@@ -39,12 +39,12 @@ func Apply(state world.Folded, changes []Change, objects map[mesh.ObjectName]con
 		case File:
 			updates, err = c.applied(namespace, settings, objects)
 		case Weight:
-			name := mesh.ObjectName{Kind: config.KindVirtualService, Namespace: c.A, Name: c.B}
+			name := [3]string{c.A, c.B, c.Route}
 			if weighed[name] {
 				continue
 			}
 			weighed[name] = true
-			updates, err = weigh(name, objects, changes)
+			updates, err = c.weigh(objects, changes)
 		default:
 			updates, err = c.updates(state.Snapshot())
 		}

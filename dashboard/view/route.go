@@ -3,6 +3,7 @@ package view
 import (
 	"cmp"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 
@@ -54,9 +55,17 @@ type Route struct {
 	Hosts        []string      `json:"hosts"`
 	Services     []Named       `json:"services"` // that the hosts are
 	Destinations []Destination `json:"destinations"`
-	// Weights are what its subsets have of 100. Those that a DestinationRule defines and no route uses have 0.
+	Splits       []Split       `json:"splits"`
+	History      []Kept        `json:"history"` // the newest first
+}
+
+// Split is a route whose traffic can be shifted.
+type Split struct {
+	Route string `json:"route"` // its field, such as http[1]
+	Name  string `json:"name"`
+	Match string `json:"match"` // empty: all requests
+	// Weights add up to 100. A subset that a DestinationRule defines and the route does not use has 0.
 	Weights []Weight `json:"weights"`
-	History []Kept   `json:"history"` // the newest first
 }
 
 // Named is a service.
@@ -81,6 +90,7 @@ func servicesOf(hosts []string, namespace string) []Named {
 type Destination struct {
 	Route   string  `json:"route"`
 	Matches int     `json:"matches"` // conditions; 0: it takes all calls
+	Match   string  `json:"match"`   // the conditions in words
 	Host    string  `json:"host"`
 	Subset  string  `json:"subset"`
 	Weight  *uint32 `json:"weight"`
@@ -103,13 +113,25 @@ func RouteOf(versions, policies []*adminpb.Object) (*Route, error) {
 	if len(versions) == 0 {
 		return nil, fmt.Errorf("the VirtualService has no stored version")
 	}
-	now, err := draft.RouteOf(versions[0])
+	hosts, routes, err := draft.RoutesOf(versions[0])
 	if err != nil {
 		return nil, err
 	}
-	out := &Route{Version: versions[0].GetVersion(), Hosts: append([]string{}, now.Hosts...), Services: servicesOf(now.Hosts, versions[0].GetNamespace()), Destinations: []Destination{}, Weights: weightsOf(now, versions[0].GetNamespace(), policies), History: []Kept{}}
-	for _, d := range now.Destinations {
-		out.Destinations = append(out.Destinations, Destination{d.Route, d.Matches, d.Host, d.Subset, d.Weight})
+	namespace := versions[0].GetNamespace()
+	out := &Route{
+		Version: versions[0].GetVersion(), Hosts: append([]string{}, hosts...), Services: servicesOf(hosts, namespace),
+		Destinations: []Destination{}, Splits: []Split{}, History: []Kept{},
+	}
+	for _, r := range routes {
+		if len(r.Destinations) == 0 {
+			out.Destinations = append(out.Destinations, Destination{Route: r.Title(), Matches: r.Matches, Match: r.Match})
+		}
+		for _, d := range r.Destinations {
+			out.Destinations = append(out.Destinations, Destination{r.Title(), r.Matches, r.Match, d.Host, d.Subset, &d.Weight})
+		}
+		if weights := weightsOf(r, namespace, policies); len(weights) > 1 {
+			out.Splits = append(out.Splits, Split{r.ID, r.Name, r.Match, weights})
+		}
 	}
 	for i, v := range versions {
 		kept := Kept{Version: v.GetVersion()}
@@ -125,34 +147,23 @@ func RouteOf(versions, policies []*adminpb.Object) (*Route, error) {
 	return out, nil
 }
 
-// weightsOf are those of the route for all calls; if it has no subsets, of the first that has.
-func weightsOf(r draft.Route, namespace string, policies []*adminpb.Object) []Weight {
-	out, route, hosts := []Weight{}, "", map[string]bool{}
-	for _, general := range []bool{true, false} {
-		for _, d := range r.Destinations {
-			if d.Subset = cmp.Or(d.Backend, d.Subset); d.Subset == "" || general && d.Matches > 0 || route != "" && route != d.Route {
-				continue
-			}
-			route = d.Route
-			hosts[draft.FullHost(d.Host, namespace)] = d.Backend == "" // backends have no subsets
-			if !slices.ContainsFunc(out, func(w Weight) bool { return w.Subset == d.Subset }) {
-				w := Weight{Subset: d.Subset}
-				if d.Weight != nil {
-					w.Weight = *d.Weight
+// weightsOf returns the percentages of a route's destinations, and the unused subsets of their host.
+func weightsOf(r draft.Route, namespace string, policies []*adminpb.Object) (out []Weight) {
+	weights := draft.Apportion(r.Destinations, 100)
+	if i := slices.IndexFunc(r.Destinations, func(d draft.Destination) bool { return d.Subset != "" }); i >= 0 {
+		for _, p := range policies {
+			host, subsets := draft.SubsetsOf(p)
+			for _, s := range subsets {
+				used := slices.ContainsFunc(r.Destinations, func(d draft.Destination) bool { return d.Subset == s || d.Key == s })
+				if !used && draft.FullHost(host, p.GetNamespace()) == draft.FullHost(r.Destinations[i].Host, namespace) {
+					weights[s] = 0
 				}
-				out = append(out, w)
 			}
 		}
 	}
-	for _, p := range policies {
-		host, subsets := draft.SubsetsOf(p)
-		for _, s := range subsets {
-			if hosts[draft.FullHost(host, p.GetNamespace())] && !slices.ContainsFunc(out, func(w Weight) bool { return w.Subset == s }) {
-				out = append(out, Weight{Subset: s})
-			}
-		}
+	for _, key := range slices.Sorted(maps.Keys(weights)) {
+		out = append(out, Weight{key, weights[key]})
 	}
-	slices.SortFunc(out, func(a, b Weight) int { return cmp.Compare(a.Subset, b.Subset) })
 	return out
 }
 
@@ -163,10 +174,12 @@ type Draft struct {
 	Diff     string    `json:"diff"` // empty: nothing differs
 	Refused  bool      `json:"refused"`
 	Findings []Finding `json:"findings"`
-	// From and Host are of the call whose shares are shown.
-	From   string  `json:"from"`
-	Host   string  `json:"host"`
-	Shifts []Shift `json:"shifts"`
+	// From, Host and Request are of the call whose shares are shown. Unavailable says why there is none.
+	From        string  `json:"from"`
+	Host        string  `json:"host"`
+	Request     string  `json:"request"`
+	Unavailable string  `json:"unavailable"`
+	Shifts      []Shift `json:"shifts"`
 	// Clusters are what all callers of this cluster would ask of each, per second.
 	Clusters []ForecastCluster `json:"clusters"`
 	Unserved []string          `json:"unserved"`
@@ -184,7 +197,7 @@ type Shift struct {
 // DraftOf shows a draft, tried without being applied.
 func DraftOf(d draft.Draft, difference string, tried *adminpb.ApplyResponse, p draft.Preview, moved *adminpb.ForecastResponse) Draft {
 	all := ForecastOf(moved)
-	out := Draft{Version: d.Old.GetVersion(), Diff: difference, Findings: findingsOf(tried.GetFindings()), From: p.From, Host: p.Host, Shifts: []Shift{}, Clusters: all.Clusters, Unserved: all.Unserved}
+	out := Draft{Version: d.Old.GetVersion(), Diff: difference, Findings: findingsOf(tried.GetFindings()), From: p.From, Host: p.Host, Request: p.Request, Shifts: []Shift{}, Clusters: all.Clusters, Unserved: all.Unserved}
 	for _, f := range out.Findings {
 		out.Refused = out.Refused || f.Level == "error"
 	}

@@ -4,6 +4,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/google/go-cmp/cmp"
+
 	"isthmus.dev/isthmus/api/adminpb"
 	"isthmus.dev/isthmus/config/draft"
 )
@@ -12,11 +14,11 @@ func object(version int64, kind, spec string) *adminpb.Object {
 	return &adminpb.Object{Kind: kind, Namespace: "shop", Name: "reviews", Version: version, Json: []byte(`{"kind":"` + kind + `","spec":` + spec + `}`)}
 }
 
-// TestRoute: the weights that can be shifted are those of the route for all calls, with the subsets that get nothing yet.
+// TestRoute: the weights that can be shifted are those of each route, with the subsets that get nothing yet.
 func TestRoute(t *testing.T) {
 	const host = "reviews.shop.svc.clusterset.local"
 	spec := func(v1, v2 string) string {
-		return `{"hosts":["reviews","` + host + `"],"http":[{"match":[{}],"route":[{"destination":{"host":"reviews","subset":"v3"}}]},` +
+		return `{"hosts":["reviews","` + host + `"],"http":[{"match":[{"uri":{"exact":"/a"}}],"route":[{"destination":{"host":"reviews","subset":"v3"}}]},` +
 			`{"route":[{"destination":{"host":"reviews","subset":"v1"},"weight":` + v1 + `},{"destination":{"host":"reviews","subset":"v2"},"weight":` + v2 + `}]}]}`
 	}
 	policies := []*adminpb.Object{
@@ -27,8 +29,12 @@ func TestRoute(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if len(r.Weights) != 3 || r.Weights[0] != (Weight{"v1", 50}) || r.Weights[2] != (Weight{"v3", 0}) {
-		t.Errorf("weights %v, want those of the second route, and v3 with none", r.Weights)
+	want := []Split{
+		{"http[0]", "", "path is /a", []Weight{{"v1", 0}, {"v2", 0}, {"v3", 100}}},
+		{"http[1]", "", "", []Weight{{"v1", 50}, {"v2", 50}, {"v3", 0}}},
+	}
+	if diff := cmp.Diff(want, r.Splits); diff != "" {
+		t.Errorf("splits (-want +got):\n%s", diff)
 	}
 	if len(r.Services) != 1 || r.Services[0] != (Named{"shop", "reviews"}) {
 		t.Errorf("services %v, want shop/reviews once", r.Services)

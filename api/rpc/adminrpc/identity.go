@@ -35,7 +35,7 @@ var unprivileged = map[string]bool{
 	Mesh_Stat_FullMethodName: true, Mesh_Edges_FullMethodName: true, Mesh_ListTraces_FullMethodName: true,
 	Mesh_GetTrace_FullMethodName: true, Mesh_Tap_FullMethodName: true, Mesh_Query_FullMethodName: true,
 	Mesh_ListMetrics_FullMethodName: true, Mesh_Events_FullMethodName: true, Mesh_Check_FullMethodName: true,
-	Mesh_Past_FullMethodName: true, Mesh_Compare_FullMethodName: true,
+	Mesh_Past_FullMethodName: true, Mesh_Compare_FullMethodName: true, Mesh_PreviewRoute_FullMethodName: true,
 
 	Trust_TrustStatus_FullMethodName: true, Trust_VerifyTrust_FullMethodName: true, Trust_Audit_FullMethodName: true,
 	Trust_TrustBundle_FullMethodName: true, Trust_ListLinks_FullMethodName: true,

@@ -25,6 +25,7 @@ var methods = map[string]bool{
 	adminrpc.Mesh_ListRoutes_FullMethodName:         true,
 	adminrpc.Mesh_ProxyStatus_FullMethodName:        true,
 	adminrpc.Mesh_Explain_FullMethodName:            true,
+	adminrpc.Mesh_PreviewRoute_FullMethodName:       true,
 	adminrpc.Mesh_Forecast_FullMethodName:           true,
 	adminrpc.Mesh_ListShares_FullMethodName:         true,
 	adminrpc.Mesh_Stat_FullMethodName:               true,
@@ -133,8 +134,9 @@ var rules = map[protoreflect.FullName]rule{
 	v1 + "GatewaySummary":        {keep: when(ownObject[*adminrpc.GatewaySummary])},
 	v1 + "GatewayServer":         {plain: "tls hosts"},
 	v1 + "DescribeResponse":      {plain: "yaml", keep: when(ownObject[*adminrpc.DescribeResponse])},
+	v1 + "PreviewRouteResponse":  {plain: "request", prose: "from host"},
 	v1 + "WorkloadSummary": {
-		plain: "namespace name workload kind proxy service_account address zone services",
+		plain: "namespace name workload app kind proxy service_account address zone services",
 		keep:  when(inNamespace[*adminrpc.WorkloadSummary]),
 	},
 

@@ -35,7 +35,7 @@ export function byteRate(perSecond: number | undefined, locale: string): string 
 /** percent says 100 % of nothing less. */
 export function percent(part: number | null | undefined, locale: string): string {
   if (part == null) return unknown
-  return new Intl.NumberFormat(locale, { style: 'percent', maximumFractionDigits: 2 }).format(Math.floor(part * 10_000) / 10_000)
+  return new Intl.NumberFormat(locale, { style: 'percent', maximumFractionDigits: 2 }).format(Math.floor(part * 10_000 + 1e-9) / 10_000) // 0.57 * 10_000 is below 5700
 }
 
 export function milliseconds(ms: number | null | undefined, locale: string): string {

@@ -45,7 +45,7 @@ describe('values', () => {
   })
   test('are written as people read them', () => {
     expect([rate(0, 'en'), rate(0.01, 'en'), rate(2.34, 'en'), rate(1234.5, 'en')]).toEqual(['0/s', '<0.1/s', '2.3/s', '1,235/s'])
-    expect([percent(1, 'en'), percent(0.99999, 'en')]).toEqual(['100%', '99.99%'])
+    expect([percent(1, 'en'), percent(0.99999, 'en'), percent(0.57, 'en')]).toEqual(['100%', '99.99%', '57%'])
     expect([milliseconds(0.31, 'en'), milliseconds(12.3, 'en'), milliseconds(12_345, 'en')]).toEqual(['0.3 ms', '12 ms', '12 s'])
     expect([duration(3, 'en'), duration(600, 'en'), duration(1e6, 'en')]).toEqual(['3 s', '10 min', '12 d'])
   })

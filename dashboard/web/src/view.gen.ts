@@ -168,6 +168,7 @@ export interface Denials {
 export interface Destination {
     route: string;
     matches: number;
+    match: string;
     host: string;
     subset: string;
     weight: number | null;
@@ -197,6 +198,8 @@ export interface Draft {
     findings: Finding[];
     from: string;
     host: string;
+    request: string;
+    unavailable: string;
     shifts: Shift[];
     clusters: ForecastCluster[];
     unserved: string[];
@@ -608,7 +611,7 @@ export interface Route {
     hosts: string[];
     services: Named[];
     destinations: Destination[];
-    weights: Weight[];
+    splits: Split[];
     history: Kept[];
 }
 
@@ -687,6 +690,14 @@ export interface Span {
     tookMs: number;
     failed: boolean;
     attributes: Record<string, string> | null;
+}
+
+// From view/route.go
+export interface Split {
+    route: string;
+    name: string;
+    match: string;
+    weights: Weight[];
 }
 
 // From view/status.go

@@ -1,6 +1,7 @@
 // A canary goes from 90/10 to 50/50 and back, by the page alone. The rule stays, for who looks at it next.
 import assert from 'node:assert/strict'
 import type { Page } from 'playwright-core'
+import { shiftFaults } from './shiftfaults.ts'
 
 /** shift changes weights as a person does: looks at them first, applies them, and takes them back. isthmus runs a command in east. */
 export async function shift(page: Page, origin: string, isthmus: (...args: string[]) => string) {
@@ -30,6 +31,7 @@ export async function shift(page: Page, origin: string, isthmus: (...args: strin
   await page.getByRole('button', { name: 'Undo' }).click()
   await becomes('90/10')
   await shiftHTTPRoute(page, origin, isthmus)
+  await shiftFaults(page, origin, isthmus)
 }
 
 /** shiftHTTPRoute moves traffic from a Service to its ServiceImport, and removes the route again. */

@@ -1,31 +1,40 @@
-import { useState } from 'preact/hooks'
-import type { ForecastCluster, Pages, Shifted } from '../data'
+import type { Applied, ForecastCluster, Pages, Shifted } from '../data'
 import { percent, rate } from '../format'
 import { Live } from '../live'
 import { Command } from '../parts'
 import { route } from '../route'
-import { sh } from '../shell'
+import { option, sh } from '../shell'
 import { Table, type Shown } from '../table'
 import { language, t } from '../text'
+import type { Outcome } from '../write'
 import { Difference } from './difference'
+import { Said } from './outcome'
 
-/** DraftPage shows what other weights would do, before anything is touched. */
-export function DraftPage({ weights, apply }: { weights: string; apply: (version: number) => Promise<void> }) {
+interface Actions {
+  /** seen is the version that the user has reviewed. Any other must be reviewed before Apply works. */
+  seen: number
+  review: (version: number) => void
+  busy: boolean
+  outcome: Outcome<Applied> | undefined
+  apply: () => void
+}
+
+/** DraftPage shows what other weights of one route would do, before anything is touched. */
+export function DraftPage({ of, weights, ...actions }: { of: string; weights: string } & Actions) {
   const { namespace, name } = route.value
   return (
     <section class="draft" aria-label={t('preview')}>
-      <Live page="draft" path={`/${namespace}/${name}?` + new URLSearchParams({ w: weights })}>{(d) => <Answer data={d} apply={apply} />}</Live>
-      <Command text={sh`isthmus route set-weight ${name.replace(':', '/')} -n ${namespace} ${weights}`} />
+      <Live page="draft" path={`/${namespace}/${name}?` + new URLSearchParams({ route: of, w: weights })}>{(d) => <Answer data={d} {...actions} />}</Live>
+      <Command text={sh`isthmus route set-weight ${name.replace(':', '/')} -n ${namespace} ${weights} ${option('--route', of)}`} />
     </section>
   )
 }
 
-function Answer({ data, apply }: { data: Pages['draft']; apply: (version: number) => Promise<void> }) {
+function Answer({ data, seen, review, busy, outcome, apply }: { data: Pages['draft'] } & Actions) {
   const l = language.value
-  // What is applied is what was looked at: if somebody else changes the object meanwhile, it has to be looked at again.
-  const [seen, look] = useState(data.version)
-  const [busy, work] = useState(false)
-  if (data.diff === '') return <p class="quiet">{t('sameAsNow')}</p>
+  if (data.diff === '') return <><p role="status">{t('sameAsNow')}</p>{outcome && 'unknown' in outcome && <Said outcome={outcome} />}</>
+  const stale = data.version !== seen
+  const lost = data.shifts.some((s) => !s.cluster && s.then > s.now)
   const shifts: Shown<Shifted>[] = [
     { key: 'cluster', title: t('cluster'), value: (s) => s.cluster, cell: (s) => s.cluster || <span class="bad">{t('nobody')}</span> },
     { key: 'zone', title: t('zone'), minor: true, value: (s) => s.zone },
@@ -40,19 +49,24 @@ function Answer({ data, apply }: { data: Pages['draft']; apply: (version: number
   ]
   return (
     <>
-      {data.version !== seen && <div class="banner" role="alert">{t('changedMeanwhile')} <button type="button" onClick={() => look(data.version)}>{t('lookAgain')}</button></div>}
-      {data.unserved.length > 0 && <div class="banner" role="alert"><b>{t('unserved')}</b> {data.unserved.join(', ')}</div>}
-      {data.refused && <div class="banner" role="alert"><b>{t('wouldRefuse')}</b></div>}
-      {data.findings.map((f) => <p key={f.code + f.path + f.message}><span class={'level ' + f.level}>{f.code}</span> {f.message} <span class="quiet">{f.fix}</span></p>)}
-      <h3>{t('wouldGo', { from: data.from })}</h3>
+      {data.unavailable
+        ? <p class="quiet">{t('noShares')} {data.unavailable}</p>
+        : <h3>{t('wouldGo', { from: data.from })} <code>{data.request}</code> <span class="quiet">{data.host}</span></h3>}
       <Table name="shifts" rows={data.shifts} columns={shifts} id={(s) => JSON.stringify([s.cluster, s.zone, s.subset])} order="-then" empty={null} />
-      <h3>{t('perCluster')}</h3>
+      {data.clusters.length > 0 && <h3>{t('perCluster')}</h3>}
       <Table name="clusters" rows={data.clusters} columns={clusters} id={(c) => c.name} order="name" empty={null} />
       <h3>{t('wouldSay')}</h3>
       <Difference text={data.diff} />
-      <Live page="status" quiet>{(s) => s.writes
-        ? <button type="button" class="act" disabled={busy || data.refused || data.version !== seen} onClick={() => { work(true); void apply(seen).finally(() => work(false)) }}>{t('apply')}</button>
-        : <Command text={sh`isthmus dashboard --allow-writes`} label={t('onlyShows')} />}</Live>
+      {data.findings.map((f) => <p key={f.code + f.path + f.message}><span class={'level ' + f.level}>{f.code}</span> {f.message}. <span class="quiet">{f.fix}</span></p>)}
+      {(lost || data.unserved.length > 0) && <div class="banner" role="alert"><b>{t('wouldFail')}</b> {data.unserved.join(', ')}</div>}
+      <div class="actions">
+        <Live page="status" quiet>{(s) => s.writes
+          ? <button type="button" class="act" disabled={busy || data.refused || stale} onClick={apply}>{t('apply')}</button>
+          : <Command text={sh`isthmus dashboard --allow-writes`} label={t('onlyShows')} />}</Live>
+        {data.refused && <div class="banner outcome" role="alert"><b>{t('wouldRefuse')}</b></div>}
+        {stale && <div class="banner outcome" role="alert">{t('changedMeanwhile')} <button type="button" onClick={() => review(data.version)}>{t('lookAgain')}</button></div>}
+        {!(stale && outcome && 'refused' in outcome) && <Said outcome={outcome} />}
+      </div>
     </>
   )
 }

@@ -13,7 +13,9 @@ const verdicts: Record<string, Key> = { forwarded: 'forwarded', refused: 'refuse
 
 /** Explain asks what becomes of one call, and goes on asking: the answer changes as clusters do. */
 export function Explain() {
-  const { from = '', host = '', port = '', path = '', method = '', if: ifs = '' } = route.value.query
+  const { from = '', host = '', port = '', path: typedPath = '', method = '', headers = '', if: ifs = '' } = route.value.query
+  const path = typedPath.replace(/^(?=[^/])/, '/')
+  const pairs = headers.split('\n').map((line) => line.trim().replace(/^(:?[^:=]+?)\s*[:=]\s*/, '$1=')).filter(Boolean)
   const [choice, offer] = useState<{ proxies: Pages['proxies']; services: Pages['services'] }>()
   useEffect(() => {
     void Promise.all([once('proxies'), once('services')]).then(([proxies, services]) => offer({ proxies, services }), () => {}) // names can be typed, too
@@ -23,8 +25,8 @@ export function Explain() {
     const said = new FormData(e.currentTarget as HTMLFormElement)
     choose(Object.fromEntries([...said].map(([key, value]) => [key, String(value).trim()])))
   }
-  const [name = '', namespace = ''] = from.split('.')
-  const query = new URLSearchParams({ from, namespace: namespace || 'default', host, port, path, method })
+  const query = new URLSearchParams({ from, host, port, path, method })
+  for (const pair of pairs) query.append('header', pair)
   for (const one of ifs.split(/\s+/).filter(Boolean)) query.append('if', one)
   const field = (key: string, value: string, title: string, hint = '', list = '') => (
     <label>{title}<input name={key} defaultValue={value} placeholder={hint} list={list || undefined} required={key === 'from' || key === 'host'} autoComplete="off" /></label>
@@ -37,21 +39,21 @@ export function Explain() {
         {field('port', port, t('port'))}
         {field('path', path, t('path'), '/')}
         {field('method', method, t('method'), 'GET')}
+        <label>{t('requestHeaders')}<textarea name="headers" rows={1} defaultValue={headers} placeholder="x-canary: true" /></label>
         {field('if', ifs, t('ifs'), t('ifsHint'))}
         <button type="submit">{t('ask')}</button>
-        <datalist id="from">{choice?.proxies.items.filter((p) => p.kind === 'sidecar').map((p) => <option key={p.name} value={`${p.name}.${p.namespace}`} />)}</datalist>
+        <datalist id="from"><option value="outside" />{choice?.proxies.items.filter((p) => p.kind === 'sidecar' || p.kind === 'ingress').map((p) => <option key={p.name} value={`${p.name}.${p.namespace}`} />)}</datalist>
         <datalist id="host">{choice?.services.items.map((s) => <option key={s.host} value={s.host} />)}</datalist>
       </form>
-      {name && host ? <Live key={query.toString()} page="explain" path={'?' + query}>{(d) => <Answer data={d} />}</Live> : <p class="quiet">{t('explainHint')}</p>}
-      {name && host && <Command text={command(from, host, port, path, method, ifs)} />}
+      {from && host ? <Live key={query.toString()} page="explain" path={'?' + query}>{(d) => <Answer data={d} />}</Live> : <p class="quiet">{t('explainHint')}</p>}
+      {from && host && <Command text={command(from, host + (port && ':' + port) + path, method, pairs, ifs)} />}
     </>
   )
 }
 
-function command(from: string, host: string, port: string, path: string, method: string, ifs: string): CommandLine {
-  const to = host + (port && ':' + port) + path
-  const changes = ifs.split(/\s+/).flatMap((c) => option('--if', c))
-  return sh`isthmus explain route --from ${from} --to ${to} ${option('--method', method)} ${changes}`
+function command(from: string, to: string, method: string, headers: string[], ifs: string): CommandLine {
+  const flags = [...option('--method', method), ...headers.flatMap((h) => option('--header', h)), ...ifs.split(/\s+/).flatMap((c) => option('--if', c))]
+  return sh`isthmus explain route --from ${from} --to ${to} ${flags}`
 }
 
 function Answer({ data }: { data: Explanation }) {

@@ -1,7 +1,6 @@
 import { useState } from 'preact/hooks'
-import type { Applied, Destination, Kept, Pages } from '../data'
+import type { Destination, Kept, Pages, Split } from '../data'
 import { sh } from '../shell'
-import { change, type Refusal } from '../write'
 import { whole } from '../format'
 import { Live } from '../live'
 import { Command, Link } from '../parts'
@@ -11,91 +10,109 @@ import { language, t } from '../text'
 import { formatWeights, parseWeights, sums, together, type Weights } from '../weights'
 import { Difference } from './difference'
 import { DraftPage } from './draft'
+import { appliedVersion, Said, useWriter, type Writer } from './outcome'
 import { Shares } from './shares'
 
-/** Outcome is what became of the last change. */
-export type Outcome = { done: Applied } | { refused: Refusal }
-
-/** RoutePage shows one rule, and shifts traffic: other weights are looked at before they are applied, and can be taken back. */
+/** RoutePage shows one object's routes, and shifts the traffic of each: weights are previewed, applied, and can be taken back. */
 export function RoutePage({ data }: { data: Pages['route'] }) {
   const { namespace, name } = route.value
-  const [outcome, tell] = useState<Outcome>()
+  const writer = useWriter(`route/${namespace}/${name}`)
+  // The version that the user has reviewed. After another's change, a position can mean another route.
+  const [seen, review] = useState(data.version)
   const l = language.value
   const columns: Shown<Destination>[] = [
     { key: 'route', title: t('route'), minor: true, value: (d) => d.route },
-    { key: 'matches', title: t('matches'), minor: true, value: (d) => d.matches, cell: (d) => d.matches || t('takesAll') },
+    { key: 'matches', title: t('matches'), minor: true, value: (d) => d.match || t('takesAll') },
     { key: 'host', title: t('destination'), value: (d) => d.host, cell: (d) => <code>{d.host}</code> },
     { key: 'subset', title: t('subset'), value: (d) => d.subset },
     { key: 'weight', title: t('weight'), number: true, value: (d) => d.weight, cell: (d) => whole(d.weight, l) },
   ]
-  const send = async (what: object) => tell(await change<Applied>(`route/${namespace}/${name}`, what))
   return (
     <>
       <p class="facts"><Link to={{ page: 'routes' }}>← {t('allRoutes')}</Link> {data.hosts.map((h) => <code key={h}>{h}</code>)} <span>{t('versionNo', { version: String(data.version) })}</span></p>
-      <Said outcome={outcome} />
-      <Table name="destinations" rows={data.destinations} columns={columns} id={(d) => JSON.stringify([d.route, d.host, d.subset])} empty={null} />
+      <Table name="destinations" rows={data.destinations} columns={columns} id={(d) => String(data.destinations.indexOf(d))} empty={null} />
       <Command text={sh`isthmus route get ${name.replace(':', '/')} -n ${namespace}`} />
       <h2>{t('shift')}</h2>
-      {data.weights.length > 0 ? <Shift data={data} send={send} /> : <p class="quiet">{t('noSubsets')}</p>}
+      {data.splits.length === 0 && <p class="quiet">{t('noSubsets')}</p>}
+      {data.splits.map((s) => <Shift key={s.route} split={s} data={data} writer={writer} seen={seen} review={review} />)}
       {data.services.map((s) => <Shares key={s.namespace + '/' + s.name} {...s} />)}
       <h2>{t('history')}</h2>
-      <History data={data} undo={(to) => void send({ version: data.version, to })} />
+      <History data={data} writer={writer} />
     </>
   )
 }
 
-/** Said tells what became of a change. What was typed stays, whatever it was. */
-function Said({ outcome }: { outcome: Outcome | undefined }) {
-  if (!outcome) return null
-  if ('done' in outcome && outcome.done.applied) return <div class="banner fine" role="status">{t('appliedAs', { version: String(outcome.done.version) })}</div>
-  const refused = 'refused' in outcome ? outcome.refused : null
-  return (
-    <div class="banner" role="alert">
-      <b>{t(refused?.code === 'conflict' ? 'changedMeanwhile' : 'notApplied')}</b> {refused?.message}
-      {'done' in outcome && outcome.done.findings.map((f) => <div key={f.message}>{f.code} {f.message}</div>)}
-      {refused?.hint && <div class="quiet">{refused.hint}</div>}
-    </div>
-  )
-}
+interface ShiftProps { split: Split; data: Pages['route']; writer: Writer; seen: number; review: (version: number) => void }
 
-/** Shift takes other weights. They are in the address once they are looked at. */
-function Shift({ data, send }: { data: Pages['route']; send: (what: object) => Promise<void> }) {
-  const { w = '' } = route.value.query
-  const now = Object.fromEntries(data.weights.map((x) => [x.subset, x.weight]))
+/** Shift is the form of one route. The address names the route whose preview is open, and that preview follows the fields. */
+function Shift({ split, data, writer, seen, review }: ShiftProps) {
+  const { w = '', route: chosen = data.splits.length === 1 ? split.route : '' } = route.value.query
+  const open = w !== '' && chosen === split.route
   const [typed, type] = useState<Weights>()
-  const said = parseWeights(w)
-  const weights = typed ?? Object.fromEntries(Object.entries(now).map(([subset, weight]) => [subset, said[subset] ?? weight]))
-  const good = sums(weights)
-  const look = (e: SubmitEvent) => { e.preventDefault(); if (good) choose({ w: formatWeights(weights) }) }
-  const end = () => { type(undefined); choose({ w: '' }) }
+  const given = new Map(Object.entries(typed ?? (open ? parseWeights(w) : {})))
+  const weights = Object.fromEntries(split.weights.map((x) => [x.subset, given.get(x.subset) ?? x.weight]))
+  const [good, text] = [sums(weights), formatWeights(weights)]
+  const outcome = writer.last?.from === split.route ? writer.last.outcome : undefined
+  const edit = (next: Weights) => {
+    type(next)
+    writer.forget()
+    if (open) choose({ w: formatWeights(next) })
+  }
+  const accept = (version: number) => {
+    writer.forget()
+    review(version)
+  }
+  const look = (e: SubmitEvent) => {
+    e.preventDefault()
+    accept(Math.max(seen, data.version)) // data can lag behind the user's own change
+    choose({ route: split.route, w: text })
+  }
+  const end = () => {
+    type(undefined)
+    if (open) choose({ route: '', w: '' })
+  }
+  const apply = async () => {
+    const version = await writer.send(split.route, { version: seen, route: split.route, weights: text })
+    if (!version) return
+    review(version)
+    end()
+  }
+  const title = `${split.route} ${split.name}`.trim()
   return (
-    <>
+    <section class="split" aria-label={title}>
+      <h3>{title} <span class="quiet">{split.match || t('takesAll')}</span></h3>
       <form class="weights" onSubmit={look}>
         {Object.entries(weights).map(([subset, weight]) => (
           <label key={subset}>{subset}
-            <input type="number" min={0} max={100} step={1} required aria-label={t('weightOf', { subset })} value={weight} onInput={(e) => type({ ...weights, [subset]: e.currentTarget.valueAsNumber || 0 })} />
+            <input type="number" min={0} max={100} step={1} required aria-label={t('weightOf', { subset })} value={weight} onInput={(e) => edit({ ...weights, [subset]: e.currentTarget.valueAsNumber || 0 })} />
           </label>
         ))}
         <span class={good ? 'quiet' : 'bad'} role="status">{t('together', { sum: String(together(weights)) })}{!good && '. ' + t('mustBe100')}</span>
         <button type="submit" disabled={!good}>{t('preview')}</button>
-        {(w || typed) && <button type="button" class="plain" onClick={end}>{t('discard')}</button>}
+        {(open || typed) && <button type="button" class="plain" onClick={end}>{t('discard')}</button>}
       </form>
-      {w && <DraftPage key={w} weights={w} apply={async (version) => { await send({ version, weights: w }); end() }} />}
-    </>
+      {open && good
+        ? <DraftPage key={text} of={split.route} weights={text} seen={seen} review={accept} busy={writer.busy} outcome={outcome} apply={() => void apply()} />
+        : <Said outcome={outcome} />}
+    </section>
   )
 }
 
-function History({ data, undo }: { data: Pages['route']; undo: (to: number) => void }) {
+function History({ data, writer }: { data: Pages['route']; writer: Writer }) {
   const { namespace, name } = route.value
   const before = data.history[1]
+  const outcome = writer.last?.from === 'history' ? writer.last.outcome : undefined
+  const undone = appliedVersion(outcome) >= data.version // Undo would now redo the change
+  const button = (to: number, text: string) => <button type="button" disabled={writer.busy} onClick={() => void writer.send('history', { version: data.version, to })}>{text}</button>
   return (
     <>
+      <Said outcome={outcome} />
       <Live page="status" quiet>{(s) => (
         <ol class="history">{data.history.map((k, i) => (
           <li key={k.version}>
             <b>{t('versionNo', { version: String(k.version) })}</b>
-            {s.writes && i === 0 && before && <button type="button" onClick={() => undo(before.version)}>{t('undo')}</button>}
-            {s.writes && i > 1 && <button type="button" onClick={() => undo(k.version)}>{t('goBack', { version: String(k.version) })}</button>}
+            {s.writes && i === 0 && before && !undone && button(before.version, t('undo'))}
+            {s.writes && i > (undone ? 0 : 1) && button(k.version, t('goBack', { version: String(k.version) }))}
             <Diff of={k} />
           </li>
         ))}</ol>

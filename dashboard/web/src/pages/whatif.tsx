@@ -56,7 +56,7 @@ function Named({ cluster }: { cluster: string }) {
 }
 
 function Answer({ data, factor }: { data: Forecast; factor: number }) {
-  const heavier = data.clusters.filter((c) => (c.factor ?? 0) > factor).map((c) => c.name)
+  const heavier = data.clusters.filter((c) => (c.factor ?? (c.before === 0 && c.after > 0 ? Infinity : 0)) > factor).map((c) => c.name)
   const lost = data.clusters.filter((c) => c.after > 0 && unreachable(c.name)).map((c) => `${c.name} (${known(stateOf(c.name))})`)
   const l = language.value
   const clusters: Shown<ForecastCluster>[] = [
