@@ -64,10 +64,10 @@ func unrestricted(scope.Scope, ask) (scope.Scope, error) {
 	return scope.Scope{}, scope.Denied("this page requires access to all namespaces")
 }
 
-// chartAccess lets the charts of a service count all its clients. They are sums by cluster, and name no client.
+// chartAccess denies the charts of a service in another namespace, which would be empty.
 func chartAccess(viewer scope.Scope, a ask) (scope.Scope, error) {
 	if q := a.said(); q.Get("cluster") == "" && !q.Has("all") {
-		return scope.All(), viewer.Require(q.Get("namespace"))
+		return viewer, viewer.Require(q.Get("namespace"))
 	}
 	return viewer, nil
 }

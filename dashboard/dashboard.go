@@ -5,7 +5,7 @@
 // serves the page on this machine to whoever has its address (cli/dashboard).
 //
 //	auth/     who gets in, locally or with `isthmus dashboard serve`, which a team shares
-//	access.go who may read which page; scope/ filters what the page reads
+//	access.go who may read which page; api/rpc/scope filters what the page reads
 //	pages.go  the pages, and what each asks the control plane
 //	write.go  what can be changed, by those who may
 //	feed.go   asks once for all who look at the same, while anybody does
@@ -16,6 +16,7 @@
 package dashboard
 
 import (
+	"cmp"
 	"embed"
 	"encoding/json"
 	"io/fs"
@@ -29,6 +30,7 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
+	"isthmus.dev/isthmus/api/rpc/scope"
 	"isthmus.dev/isthmus/dashboard/auth"
 	"isthmus.dev/isthmus/internal/exit"
 	"isthmus.dev/isthmus/internal/hint"
@@ -45,6 +47,8 @@ const api = "/api/isthmus/v1/"
 type Config struct {
 	// Admin is a connection to the admin API of the control plane that is shown. It may come and go.
 	Admin grpc.ClientConnInterface
+	// Namespaces are those to which the control plane limits Admin, so that pages ask for no more. Empty means all.
+	Namespaces scope.Scope
 	// Metrics connects to the metrics endpoint that the control plane's status names. Nil dials it as a Unix socket.
 	Metrics MetricsDialer
 	// Bearer is what programs show to get at the data; empty: none gets in.
@@ -75,6 +79,7 @@ type Server struct {
 	metrics  *http.Transport
 	log      *slog.Logger
 	users    *auth.Service            // nil unless the dashboard is shared
+	local    scope.Scope              // what the user sees otherwise
 	admin    grpc.ClientConnInterface // never returns a stored response
 	stored   *memoConn                // nil unless the dashboard is shared
 }
@@ -92,7 +97,7 @@ func New(c Config) *Server {
 	}
 	s := &Server{
 		door: auth.NewDoor(c.Bearer, time.Now), outside: c.Outside, allowTap: c.AllowTap, metrics: metricsTransport(c), log: c.Log,
-		users: c.Users, admin: direct, stored: stored,
+		users: c.Users, local: cmp.Or(c.Namespaces, scope.All()), admin: direct, stored: stored,
 		feeds: newFeeds(func(at time.Time) clients {
 			out := clientsOf(c.Admin, at)
 			out.finder, out.writes = search, c.AllowWrites

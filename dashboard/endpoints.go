@@ -72,7 +72,7 @@ func (s *Server) authenticate(r *http.Request) (scope.Viewer, error) {
 	case s.users != nil:
 		return s.users.Authenticate(r)
 	case s.door.Admits(r):
-		return scope.Viewer{Name: "local", View: scope.All(), Write: scope.All(), Tap: scope.All()}, nil
+		return scope.Viewer{Name: "local", View: s.local, Write: s.local, Tap: s.local}, nil
 	}
 	return scope.Viewer{}, errNotLoggedIn
 }

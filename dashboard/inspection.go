@@ -12,10 +12,10 @@ import (
 	"isthmus.dev/isthmus/mesh"
 )
 
-// readAccess reads who may call a service and who does. The control plane writes the suggested policy, so it gets the scope.
+// readAccess reads who may call a service and who does.
 func readAccess(ctx context.Context, c clients, a ask) (any, error) {
 	return inspected(adminrpc.NewInspectionClient(c.conn).ServiceAccess(ctx, &adminrpc.ServiceAccessRequest{
-		Namespace: a.namespace, Name: a.name, Idle: true, Scoped: !c.scope.IsAll(), Visible: c.scope.Namespaces(),
+		Namespace: a.namespace, Name: a.name, Idle: true,
 	}))
 }
 

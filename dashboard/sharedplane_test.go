@@ -98,7 +98,11 @@ func fill(m protoreflect.Message, namespace string, depth int) {
 				fill(m.Mutable(field).List().AppendMutable().Message(), secret, depth+1)
 			}
 		case field.Message() != nil && (field.Name() == "source" || field.Name() == "root"): // a client in the secret namespace
-			fill(m.Mutable(field).Message(), secret, depth+1)
+			client := m.Mutable(field).Message()
+			fill(client, secret, depth+1)
+			if principal := field.Message().Fields().ByName("principal"); principal != nil { // a service's owner may see only this
+				client.Set(principal, protoreflect.ValueOfString("east/ns/caller/sa/default"))
+			}
 		case field.Message() != nil:
 			fill(m.Mutable(field).Message(), namespace, depth+1)
 		case field.Kind() == protoreflect.StringKind && field.IsList():

@@ -3,21 +3,16 @@ package scope
 import (
 	"cmp"
 	"context"
-	"errors"
-	"io"
 	"slices"
-	"strings"
 
 	"google.golang.org/grpc"
-	"google.golang.org/grpc/codes"
-	"google.golang.org/grpc/status"
 	"google.golang.org/protobuf/proto"
 
 	"isthmus.dev/isthmus/api/adminpb"
-	"isthmus.dev/isthmus/internal/hint"
+	"isthmus.dev/isthmus/api/rpc/adminrpc"
 )
 
-// Conn returns a connection whose responses contain only what the scope allows. For [All] it is conn itself.
+// Conn returns a connection whose responses contain only what the scope allows, and which changes nothing. For [All] it is conn itself.
 func Conn(conn grpc.ClientConnInterface, s Scope) grpc.ClientConnInterface {
 	if s.all {
 		return conn
@@ -30,38 +25,61 @@ type scoped struct {
 	scope Scope
 }
 
-var errUnfiltered = Denied("this data requires access to all namespaces")
-
 // Invoke implements [grpc.ClientConnInterface].
 func (c scoped) Invoke(ctx context.Context, method string, request, response any, options ...grpc.CallOption) error {
-	if !methods[method] {
-		return errUnfiltered
+	s, into := c.scope, response.(proto.Message)
+	if !adminrpc.ReadOnly(method, request) {
+		s = Scope{}
 	}
-	checked, err := c.scope.check(request.(proto.Message))
+	filtered, err := s.unary(method, request.(proto.Message), func(checked proto.Message) (proto.Message, error) {
+		out := into.ProtoReflect().New().Interface()
+		return out, c.conn.Invoke(ctx, method, checked, out, options...)
+	})
+	if err == nil {
+		proto.Merge(into, filtered)
+	}
+	return err
+}
+
+// invoker performs a unary RPC, and returns a response that the caller may modify.
+type invoker func(request proto.Message) (proto.Message, error)
+
+// unary checks a request, performs it, and filters its response or error.
+func (s Scope) unary(method string, request proto.Message, invoke invoker) (proto.Message, error) {
+	if err := s.admit(method); err != nil {
+		return nil, err
+	}
+	checked, err := s.check(request)
 	if err != nil {
-		return err
+		return nil, err
 	}
+	var response proto.Message
 	if traces, ok := checked.(*adminpb.ListTracesRequest); ok && traces.GetNamespace() == "" {
-		err = c.listTraces(ctx, method, traces, response.(*adminpb.ListTracesResponse))
+		response, err = s.listTraces(traces, invoke)
 	} else {
-		err = c.conn.Invoke(ctx, method, checked, response, options...)
+		response, err = invoke(checked)
 	}
-	if err == nil && !(view{c.scope, checked}).filter(response.(proto.Message).ProtoReflect()) {
-		proto.Reset(response.(proto.Message))
-		err = status.Error(codes.NotFound, "")
+	v := view{s, checked}
+	if err != nil {
+		return nil, v.failure(err)
 	}
-	return c.scope.failure(checked, err)
+	if !v.filter(response.ProtoReflect()) {
+		return nil, errHidden
+	}
+	return response, nil
 }
 
 // listTraces merges the traces that reached a service of each namespace.
-func (c scoped) listTraces(ctx context.Context, method string, request *adminpb.ListTracesRequest, out *adminpb.ListTracesResponse) error {
-	seen := map[string]bool{}
-	for _, namespace := range c.scope.Namespaces() {
-		one, part := proto.CloneOf(request), &adminpb.ListTracesResponse{}
+func (s Scope) listTraces(request *adminpb.ListTracesRequest, invoke invoker) (proto.Message, error) {
+	out, seen := &adminpb.ListTracesResponse{}, map[string]bool{}
+	for _, namespace := range s.Namespaces() {
+		one := proto.CloneOf(request)
 		one.Namespace = namespace
-		if err := c.conn.Invoke(ctx, method, one, part); err != nil {
-			return err
+		response, err := invoke(one)
+		if err != nil {
+			return nil, err
 		}
+		part := response.(*adminpb.ListTracesResponse)
 		out.TracingOff, out.RootNamespace = part.GetTracingOff(), part.GetRootNamespace()
 		for _, t := range part.GetTraces() {
 			if !seen[t.GetId()] {
@@ -74,76 +92,17 @@ func (c scoped) listTraces(ctx context.Context, method string, request *adminpb.
 	if limit := int(request.GetLimit()); limit > 0 {
 		out.Traces = out.Traces[:min(limit, len(out.Traces))]
 	}
-	return nil
-}
-
-// check denies a request that names another namespace, and returns the request to send.
-func (s Scope) check(request proto.Message) (proto.Message, error) {
-	var named []string
-	if r, ok := request.(interface{ GetNamespace() string }); ok {
-		named = append(named, r.GetNamespace())
-	}
-	if r, ok := request.(interface {
-		GetChanges() []*adminpb.ExplainChange
-	}); ok {
-		// A change in words can name anything. A draft is made from an object that has passed the filter.
-		if slices.ContainsFunc(r.GetChanges(), func(c *adminpb.ExplainChange) bool { return len(c.GetYaml()) == 0 }) {
-			return nil, errUnfiltered
-		}
-	}
-	switch r := request.(type) {
-	case *adminpb.ApplyRequest:
-		if !r.GetDryRun() {
-			return nil, errUnfiltered
-		}
-	case *adminpb.TapRequest:
-		f := r.GetFilter()
-		named = append(named, f.GetEither().GetNamespace(), f.GetFrom().GetNamespace(), f.GetTo().GetNamespace())
-		if f.GetFrom().GetName() != "" && f.GetFrom().GetNamespace() == "" {
-			return nil, status.Error(codes.InvalidArgument, "the client needs its namespace: use NAME.NAMESPACE")
-		}
-	case *adminpb.QueryRequest:
-		expression, err := s.PromQL(r.GetExpression())
-		r = proto.CloneOf(r)
-		r.Expression = expression
-		return r, err
-	}
-	for _, namespace := range named {
-		if namespace != "" && !s.Allows(namespace) {
-			return nil, s.Require(namespace)
-		}
-	}
-	return request, nil
-}
-
-// failure removes other namespaces from an error. What is hidden and what does not exist get the same error.
-func (s Scope) failure(request proto.Message, err error) error {
-	if err == nil || errors.Is(err, io.EOF) {
-		return err
-	}
-	code := status.Code(err)
-	_, explains := request.(*adminpb.ExplainRequest) // its errors suggest similar names
-	if code == codes.NotFound || explains && code != codes.Unavailable && code != codes.DeadlineExceeded {
-		return status.Error(codes.NotFound, "not found in the namespaces that you may see")
-	}
-	var out error = statusError{code, s.Redact(status.Convert(err).Message())}
-	if name := hint.CodeOf(err); name != "" {
-		out = hint.Code(out, name)
-	}
-	if fix := hint.Of(err); strings.TrimSpace(fix) != "" {
-		out = hint.Wrap(out, s.Redact(fix))
-	}
-	return out
+	return out, nil
 }
 
 // NewStream implements [grpc.ClientConnInterface].
 func (c scoped) NewStream(ctx context.Context, desc *grpc.StreamDesc, method string, opts ...grpc.CallOption) (grpc.ClientStream, error) {
-	if !methods[method] {
-		return nil, errUnfiltered
+	if err := c.scope.admit(method); err != nil {
+		return nil, err
 	}
 	inner, err := c.conn.NewStream(ctx, desc, method, opts...)
 	if err != nil {
-		return nil, c.scope.failure(nil, err)
+		return nil, view{Scope: c.scope}.failure(err)
 	}
 	return &stream{ClientStream: inner, view: view{Scope: c.scope}}, nil
 }
@@ -166,7 +125,7 @@ func (s *stream) RecvMsg(response any) error {
 	m := response.(proto.Message)
 	for {
 		if err := s.ClientStream.RecvMsg(m); err != nil {
-			return s.view.failure(s.view.request, err)
+			return s.view.failure(err)
 		}
 		if s.view.filter(m.ProtoReflect()) {
 			return nil

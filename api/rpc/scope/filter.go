@@ -52,6 +52,8 @@ func (v view) filter(m protoreflect.Message) bool {
 			for i, list := 0, value.List(); i < list.Len(); i++ {
 				list.Set(i, protoreflect.ValueOfString(v.Redact(list.Get(i).String())))
 			}
+		case field.Kind() == protoreflect.BytesKind:
+			m.Set(field, protoreflect.ValueOfBytes([]byte(v.Redact(string(value.Bytes())))))
 		default:
 			m.Set(field, protoreflect.ValueOfString(v.Redact(value.String())))
 		}

@@ -1,16 +1,6 @@
 package scope
 
-import (
-	"slices"
-
-	"isthmus.dev/isthmus/api/rpc/adminrpc"
-)
-
-// keepAccess keeps a response that the control plane has limited to the scope. A suggested policy cannot be filtered afterwards.
-func keepAccess(v view, _ *adminrpc.ServiceAccessResponse) bool {
-	request, _ := v.request.(*adminrpc.ServiceAccessRequest)
-	return request.GetScoped() && slices.Equal(request.GetVisible(), v.Namespaces())
-}
+import "isthmus.dev/isthmus/api/rpc/adminrpc"
 
 type described interface {
 	GetObject() *adminrpc.ObjectLink

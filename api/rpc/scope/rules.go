@@ -12,7 +12,7 @@ import (
 	"isthmus.dev/isthmus/api/tappb"
 )
 
-// methods are the RPCs that pages may call for a restricted viewer.
+// methods are the RPCs that a restricted viewer may call.
 var methods = map[string]bool{
 	adminrpc.Federation_Status_FullMethodName:       true,
 	adminrpc.Federation_ListClusters_FullMethodName: true,
@@ -20,7 +20,11 @@ var methods = map[string]bool{
 	adminrpc.Config_Get_FullMethodName:              true,
 	adminrpc.Config_History_FullMethodName:          true,
 	adminrpc.Config_Analyze_FullMethodName:          true,
-	adminrpc.Config_Apply_FullMethodName:            true, // dry runs only
+	adminrpc.Config_Apply_FullMethodName:            true,
+	adminrpc.Config_Delete_FullMethodName:           true,
+	adminrpc.Config_Watch_FullMethodName:            true,
+	adminrpc.Mesh_ExportService_FullMethodName:      true,
+	adminrpc.Mesh_Authorize_FullMethodName:          true,
 	adminrpc.Mesh_ListServices_FullMethodName:       true,
 	adminrpc.Mesh_ListRoutes_FullMethodName:         true,
 	adminrpc.Mesh_ProxyStatus_FullMethodName:        true,
@@ -60,12 +64,18 @@ var rules = map[protoreflect.FullName]rule{
 	v1 + "TrustStatusResponse": {plain: "phase"},
 	v1 + "TrustRotation":       {},
 
-	v1 + "Object":          {plain: "api_version kind namespace name json status", keep: when(inNamespace[*adminpb.Object])},
+	v1 + "Object":          {plain: "api_version kind namespace name json", prose: "status", keep: when(inNamespace[*adminpb.Object])},
 	v1 + "ApplyResponse":   {plain: "outcomes"},
-	v1 + "Finding":         {plain: "code level object path", prose: "message fix", keep: when(aboutObject[*adminpb.Finding])},
+	v1 + "Finding":         {plain: "code level object path file", prose: "message fix", keep: when(keepFinding)},
 	v1 + "Event":           {plain: "type reason object cluster", prose: "message", keep: when(keepEvent)},
-	v1 + "CompareResponse": {plain: "missing"},
 	v1 + "Difference":      {plain: "kind name cluster", prose: "before after", keep: when(keepDifference)},
+	v1 + "CompareResponse": {plain: "missing"},
+
+	v1 + "GetResponse":           {keep: when(keepObjects)},
+	v1 + "WatchEvent":            {keep: when(keepWatchEvent)},
+	v1 + "Write":                 {plain: "kind namespace name json", keep: when(inNamespace[*adminpb.Write])},
+	v1 + "ExportServiceResponse": {plain: "to"},
+	v1 + "AuthorizeResponse":     {plain: "object path caller workload", prose: "reason", keep: when(keepRuling)},
 
 	v1 + "Service":         {plain: "name namespace host vip", prose: "owner", keep: when(inNamespace[*adminpb.Service])},
 	v1 + "ServicePort":     {plain: "name protocol"},
@@ -104,10 +114,10 @@ var rules = map[protoreflect.FullName]rule{
 	v1 + "ExplainRejected":  {plain: "object", prose: "reason", keep: when(aboutObject[*adminpb.ExplainRejected])},
 	v1 + "ExplainShare":     {plain: "cluster zone subset host", keep: when(keepShare)},
 	v1 + "ExplainEndpoint":  {prose: "name excluded idle"},
-	v1 + "ForecastResponse": {prose: "unserved"},
-	v1 + "ForecastEdge":     {plain: "namespace workload host cluster", keep: when(keepCaller[*adminpb.ForecastEdge])},
+	v1 + "ForecastResponse": {plain: "unserved", keep: when(keepForecast)},
+	v1 + "ForecastEdge":     {plain: "namespace workload host cluster", keep: when(keepForecastEdge)},
 	v1 + "ForecastCluster":  {plain: "name"},
-	v1 + "ForecastRefused":  {plain: "namespace workload host", prose: "reason", keep: when(keepCaller[*adminpb.ForecastRefused])},
+	v1 + "ForecastRefused":  {plain: "namespace workload host", prose: "reason", keep: when(keepForecastRefused)},
 
 	v1 + "Check": {plain: "id status namespace", prose: "message hint", keep: when(inNamespace[*adminpb.Check])},
 
@@ -126,7 +136,7 @@ var rules = map[protoreflect.FullName]rule{
 	"isthmus.catalogue.v1.ChangeReport":  {plain: "dashboard_url"},
 	"isthmus.catalogue.v1.ServiceChange": {plain: "kind namespace name version revision", prose: "before after", keep: when(keepChange)},
 
-	v1 + "ServiceAccessResponse": {plain: "cluster from until policy_yaml", keep: when(keepAccess)},
+	v1 + "ServiceAccessResponse": {plain: "cluster from until policy_yaml"}, // the request was rewritten
 	v1 + "AccessClient":          {plain: "kind principal cluster namespace served_in verdict"},
 	v1 + "AccessNote":            {plain: "code subject text"},
 	v1 + "PortMode":              {plain: "mode"},
@@ -188,6 +198,9 @@ func keepStat(v view, s *adminpb.Stat) bool {
 
 // keepEdge keeps requests to the viewer's services, from the viewer's workloads to external hosts, and totals of cluster pairs.
 func keepEdge(v view, e *adminpb.Edge) bool {
+	if to := e.GetDestination(); to != nil && !v.Allows(to.GetNamespace()) {
+		to.Principal = "" // only clients keep their identity
+	}
 	if e.GetServiceNamespace() != "" {
 		return v.Allows(e.GetServiceNamespace())
 	}
@@ -209,10 +222,10 @@ func keepDependency(v view, d *adminpb.Dependency) bool {
 	return v.Allows(d.GetClientNamespace()) && (v.Allows(d.GetNamespace()) || d.GetNamespace() == "" && v.AllowsHost(d.GetName()))
 }
 
-// maskParty keeps a hidden client as an anonymous one, so that the totals of a service stay correct.
+// maskParty reduces a client in another namespace to its identity. It stays, so that the totals of a service are correct.
 func maskParty(v view, p *adminpb.Party) bool {
 	if !v.Allows(p.GetNamespace()) && p.GetNamespace()+p.GetWorkload()+p.GetPrincipal() != "" {
-		p.Namespace, p.Workload, p.Principal = "", Hidden, ""
+		p.Namespace, p.Workload = identityOf(p.GetPrincipal())
 	}
 	return true
 }
@@ -250,7 +263,7 @@ func maskSpan(v view, s *adminpb.Span) bool {
 		if serverHidden {
 			return name != "http.request.method" && name != "http.response.status_code"
 		}
-		return clientHidden && (name == "isthmus.source.workload" || name == "isthmus.source.principal")
+		return clientHidden && name == "isthmus.source.workload"
 	})
 	if route, ok := s.GetAttributes()["isthmus.route"]; ok {
 		s.Attributes["isthmus.route"] = v.Redact(route)
@@ -279,7 +292,8 @@ func uncountHidden(v view, t *tappb.Told) bool {
 
 func maskTapParty(v view, p *tappb.Party) bool {
 	if !v.Allows(p.GetNamespace()) && p.GetNamespace()+p.GetWorkload()+p.GetPrincipal()+p.GetApp() != "" {
-		p.Namespace, p.Workload, p.App, p.Version, p.Principal = "", Hidden, "", "", ""
+		p.Namespace, p.Workload = identityOf(p.GetPrincipal())
+		p.App, p.Version = "", ""
 	}
 	return true
 }

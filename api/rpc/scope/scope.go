@@ -1,7 +1,8 @@
 // Package scope limits what a viewer of the admin API sees to a set of namespaces.
 //
-// [Conn] wraps the connection to the admin API, so a page needs no filter of its own. It denies by default: an RPC, a
-// message or a text field that rules.go does not list never reaches a restricted viewer.
+// [Conn] wraps the shared dashboard's connection, so a page needs no filter of its own. [ServerOptions] apply the same rules in
+// the control plane, for the CLI of a team. Both deny by default: an RPC, a message or a text field that rules.go does not list
+// never reaches a restricted viewer.
 package scope
 
 import (
@@ -70,13 +71,14 @@ func (s Scope) Require(namespace string) error {
 	if s.Allows(namespace) {
 		return nil
 	}
-	return Denied("you have no access to this namespace")
+	err := hint.Code(statusError{codes.PermissionDenied, "you have no access to this namespace"}, "forbidden")
+	return hint.Wrapf(err, "select one of your namespaces (%s), or ask an administrator for access", hint.Several(s.Namespaces(), 5))
 }
 
 // Denied returns the error for something outside the viewer's permissions.
 func Denied(message string) error {
 	err := hint.Code(statusError{codes.PermissionDenied, message}, "forbidden")
-	return hint.Wrap(err, "ask the administrator of the dashboard for access")
+	return hint.Wrap(err, "ask an administrator for access")
 }
 
 // statusError is a gRPC status whose text has no "rpc error" prefix, which would show once the error is wrapped.
@@ -97,7 +99,7 @@ var references = []*regexp.Regexp{
 	regexp.MustCompile(`((?:spiffe://)?[-\w.]*/ns/(` + label + `)/sa/[-\w.*]*)`),
 	regexp.MustCompile(`((?:[-\w*]+\.)+(` + label + `)\.svc\b(?:\.[-\w]+)*)`),
 	regexp.MustCompile(`(?:^|[\s"'(\[,=])(([a-z](?:[-a-z0-9]*[a-z0-9])?)/[a-z0-9][-\w.]*)`),
-	regexp.MustCompile(`\b[Nn]amespace "?((` + label + `))`),
+	regexp.MustCompile(`\b[Nn]amespace (?:\\?")?((` + label + `))`),
 }
 
 // Redact replaces references to other namespaces in free text: identities, hosts, NAMESPACE/NAME and "namespace NAME".

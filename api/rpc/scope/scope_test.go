@@ -31,6 +31,25 @@ func TestPromQLLimitsEverySelector(t *testing.T) {
 	}
 }
 
+func TestPromQLCountsOtherClientsOnlyInSums(t *testing.T) {
+	for expression, all := range map[string]bool{
+		`sum by (le, destination_cluster) (rate(a{reporter="destination"}[1m]))`: true,
+		`sum(increase(a[1m]))`:                       true,
+		`sum by (source_workload) (rate(a[1m]))`:     false,
+		`sum by (pod) (rate(a[1m]))`:                 false,
+		`sum without (le) (rate(a[1m]))`:             false,
+		`sum(rate(a{source_workload="db"}[1m]))`:     false,
+		`topk(1, rate(a[1m]))`:                       false,
+		`sum(rate(a[1m]) and on (pod) vector(1))`:    false,
+		`sum(label_join(a, "le", "", "source_app"))`: false,
+	} {
+		got, err := Of("shop").PromQL(expression)
+		if err != nil || strings.Contains(got, "source_workload_namespace") == all || !strings.Contains(got, "destination_service_namespace") {
+			t.Errorf("%s became %s (%v); counts all clients: want %t", expression, got, err, all)
+		}
+	}
+}
+
 func TestRedactKeepsOwnNamespaces(t *testing.T) {
 	const own = "VirtualService shop/a routes a.shop.svc.cluster.local for spiffe://east/ns/shop/sa/a over HTTP/2 at /api/v1"
 	if got := Of("shop").Redact(own); got != own {
@@ -50,7 +69,7 @@ func TestSpansAndTapsHideTheOtherEnd(t *testing.T) {
 				"isthmus.service": "db.vault.svc.cluster.local", "url.path": "/vault", "isthmus.destination.workload": "vault-db",
 			}},
 			{Namespace: "shop", Workload: "cart", Kind: "server", Attributes: map[string]string{
-				"isthmus.source.workload": "vault-db", "isthmus.source.principal": "east/ns/vault/sa/db", "isthmus.route": "vault/r[0]",
+				"isthmus.source.workload": "vault-db", "isthmus.source.principal": "east/ns/caller/sa/db", "isthmus.route": "vault/r[0]",
 			}},
 		}},
 		&adminpb.TapResponse{Told: &tappb.Told{Calls: []*tappb.Call{

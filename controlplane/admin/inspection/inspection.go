@@ -114,8 +114,8 @@ func (s *Server) ServiceAccess(ctx context.Context, q *adminrpc.ServiceAccessReq
 	r.noteCoverage(asked, seen, connected(s.Proxies()))
 	r.noteClients(out.Clients)
 	r.notePolicies(out.Policies)
-	complete := r.restrict(out)
-	if obstacle := r.obstacle(complete); obstacle != nil {
+	r.restrict(out)
+	if obstacle := r.obstacle(); obstacle != nil {
 		out.Notes = slices.Insert(slices.DeleteFunc(r.notes, aboutSuggestion), 0, obstacle)
 		return out, nil
 	}
@@ -223,19 +223,24 @@ func (r *report) portModes() []*adminrpc.PortMode {
 	return out
 }
 
-// restrict removes what the viewer may not see. It reports whether the suggested policy still has all its clients.
-func (r *report) restrict(out *adminrpc.ServiceAccessResponse) (complete bool) {
-	complete = true
-	out.Clients = slices.DeleteFunc(out.Clients, func(c *adminrpc.AccessClient) bool {
+// restrict removes what the viewer may not see. A service's owner sees every client that has called it.
+func (r *report) restrict(out *adminrpc.ServiceAccessResponse) {
+	hidden := func(c *adminrpc.AccessClient) bool {
+		return c.GetPrincipal() != "" && c.GetServed()+c.GetDenied() == 0 && !r.visible(c.GetNamespace())
+	}
+	for _, c := range out.Clients {
+		differs := func(h *adminrpc.AccessClient) bool {
+			return hidden(h) && h.GetCluster() == c.GetCluster() && h.GetVerdict() != c.GetVerdict()
+		}
+		if c.GetKind() == kindOther && slices.ContainsFunc(out.Clients, differs) { // it now stands for the hidden ones too
+			c.Verdict = conditional
+		}
 		if c.GetDecidedBy() != nil && !r.visible(c.GetDecidedBy().GetNamespace()) {
 			c.DecidedBy = nil
 		}
-		hidden := c.GetPrincipal() != "" && !r.visible(c.GetNamespace())
-		complete = complete && (!hidden || len(c.GetSuggestedPorts()) == 0)
-		return hidden
-	})
+	}
+	out.Clients = slices.DeleteFunc(out.Clients, hidden)
 	out.Policies = slices.DeleteFunc(out.Policies, func(l *adminrpc.ObjectLink) bool { return !r.visible(l.GetNamespace()) })
-	return complete
 }
 
 func (r *report) visible(namespace string) bool {

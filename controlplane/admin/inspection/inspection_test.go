@@ -241,14 +241,30 @@ func TestAnyClusterDoesNotCoverADeniedClient(t *testing.T) {
 	}
 }
 
-func TestRestrictedViewerSeesNoOtherNamespace(t *testing.T) {
-	for code, wantPolicy := range map[uint16]bool{200: false, 403: true} {
+func TestOwnerSeesTheIdentitiesOfItsCallers(t *testing.T) {
+	for code, suggested := range map[uint16]bool{200: true, 403: false} {
 		f := newFixture(t)
 		f.receive(request{web, "reviews", 200}, request{remote, "reviews", code})
 		out := f.access(t, &adminrpc.ServiceAccessRequest{Idle: true, Scoped: true, Visible: []string{"shop"}})
-		if strings.Contains(out.String(), "bank") || (out.GetPolicyYaml() != "") != wantPolicy {
+		listed := slices.ContainsFunc(out.GetClients(), func(c *adminrpc.AccessClient) bool { return c.GetPrincipal() == remote })
+		if !listed || strings.Contains(out.GetPolicyYaml(), "- "+remote+"\n") != suggested {
 			t.Errorf("status %d: %v", code, out)
 		}
+	}
+}
+
+func TestOwnerSeesNoIdleIdentityOfAnotherNamespace(t *testing.T) {
+	f := newFixture(t, policy("p", "{rules: [{from: [{source: {principals: ["+remote+"]}}]}]}"))
+	out := f.access(t, &adminrpc.ServiceAccessRequest{Idle: true, Scoped: true, Visible: []string{"shop"}})
+	var others []string
+	for _, c := range out.GetClients() {
+		if c.GetKind() == kindOther {
+			others = append(others, c.GetCluster()+" "+c.GetVerdict())
+		}
+	}
+	// The policy allows a hidden identity of west, so "denied" would be wrong there.
+	if want := []string{"east denied", "west conditional"}; strings.Contains(out.String(), "bank") || !slices.Equal(others, want) {
+		t.Errorf("other identities: got %q, want %q, and no bank in %v", others, want, out)
 	}
 }
 

@@ -21,7 +21,6 @@ var (
 		"Only they know its policies and plaintext clients, so ask one of them."}
 	noteNoSidecar = note{"noSidecar", "No instance of the service has a sidecar in this cluster, so no sidecar reports its clients."}
 	noteSelector  = note{"noSelector", "The service has no selector, so a policy cannot select exactly its workloads."}
-	noteScope     = note{"scope", "Some clients are in namespaces that you may not see. A policy without them would deny them."}
 
 	noteNoTraffic = note{"noTraffic", "This period has no traffic that a policy can allow. The policy has no rules, and allows nothing."}
 	noteShort     = note{"short", "The control plane's metrics cover only {names}. Earlier clients are listed, without their counts, " +
@@ -111,7 +110,7 @@ func (r *report) noteAbout(n note, names []string) {
 }
 
 // obstacle returns why no policy can be suggested, or nil.
-func (r *report) obstacle(complete bool) *adminrpc.AccessNote {
+func (r *report) obstacle() *adminrpc.AccessNote {
 	switch others := r.otherExporters(); {
 	case len(r.instances) == 0 && len(others) > 0:
 		return noteElsewhere.about(others...)
@@ -119,8 +118,6 @@ func (r *report) obstacle(complete bool) *adminrpc.AccessNote {
 		return noteNoSidecar.about()
 	case len(r.service.Selector) == 0:
 		return noteSelector.about()
-	case !complete:
-		return noteScope.about()
 	}
 	return nil
 }
@@ -192,7 +189,7 @@ func (r *report) noteClients(clients []*adminrpc.AccessClient) {
 		switch {
 		case c.GetKind() == kindPlaintext && c.GetServed() > 0:
 			n, name = notePlaintext, strconv.FormatFloat(c.GetServed(), 'f', 0, 64)
-		case name == "" || c.GetServed()+c.GetDenied() == 0 || !r.visible(c.GetNamespace()):
+		case name == "" || c.GetServed()+c.GetDenied() == 0:
 			continue
 		case c.GetServed() == 0 || c.GetVerdict() == denied:
 			n = noteDenied

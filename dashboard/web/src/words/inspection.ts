@@ -35,7 +35,6 @@ export const notes: Record<string, string> = {
   elsewhere: '此服务只在其他集群中运行：{names}。只有它们知道其策略和明文客户端，请查询其中一个集群。',
   noSidecar: '此服务在本集群中没有带 Sidecar 的实例，因此没有 Sidecar 报告其客户端。',
   noSelector: '此服务没有选择器，因此策略无法准确选中它的工作负载。',
-  scope: '部分客户端位于您无权查看的命名空间。不包含它们的策略会拒绝它们。',
   noTraffic: '根据此时段的流量，没有可以允许的客户端。此策略没有规则，因此不允许任何请求。',
   short: '控制平面的指标只覆盖 {names}。更早的客户端只有在此服务正在运行的 Sidecar 或其他集群仍记得它们时才会列出，且不含调用次数。其余客户端需要控制平面的 --prometheus-url 以及 --window。',
   forgot: '以下 Sidecar 没有报告控制平面启动之前的客户端，因此可能遗漏这些客户端：{names}。',
