@@ -97,6 +97,8 @@ type Kubernetes struct {
 	WebhookListen string
 	// WaiveAdminPermission allows privileged admin requests from users who may only forward a port.
 	WaiveAdminPermission bool
+	// NoTeams closes the admin API to users who have only namespace permissions.
+	NoTeams bool
 	// Federation is founded or joined by the leader, unless the cluster is already a member of one.
 	Federation Declaration
 	// WebhookOnly keeps the replica out of the leader election. It serves the webhooks and opens no admin port, so it may use a node's network.

@@ -159,6 +159,7 @@ func (l *leader) newAdmin() *admin.Server {
 func (l *leader) forPlatform() platform.ControlPlane {
 	return platform.ControlPlane{
 		ServeAdmin:   l.api.Serve,
+		ServeTeams:   l.api.ServeTeams,
 		MoveGateways: l.core.Move,
 		UseHubs:      l.core.Hubs().Use,
 		Findings:     l.local.Findings.ByObject,

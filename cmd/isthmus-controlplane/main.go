@@ -94,6 +94,7 @@ Unless GOMEMLIMIT is set, the Go runtime's soft memory limit is 90% of the cgrou
 	f.StringVar(&config.AdminListen, "admin-listen", "", "serve the admin API on HOST:PORT to clients with a file from 'isthmus admin credential create' (default: off)")
 	f.BoolVar(&kubernetes, "kubernetes", false, "run in Kubernetes, as the Helm chart does: read configuration from the API server, store keys and federation state in Secrets")
 	f.BoolVar(&requireAdmin, "require-admin-permission", true, "with --kubernetes, require Role isthmus-admin for commands that change membership, trust or credentials")
+	f.BoolVar(&inside.NoTeams, "no-teams", false, "with --kubernetes, do not serve the CLI of users who have only namespace permissions")
 	f.StringVar(&inside.Federation.Name, "federation", "", "with --kubernetes and --cluster, create a federation with this DNS name unless the cluster is already in one")
 	f.StringVar(&inside.Federation.Cluster, "cluster", "", "with --kubernetes, the name of this cluster in --federation")
 	f.StringVar(&inside.Federation.Region, "region", "", "with --kubernetes, the region with which this cluster creates or joins a federation (default: from its nodes' label)")

@@ -57,8 +57,13 @@ func (s *Server) Run(ctx context.Context) error {
 
 // Serve is Run on a listener that is there already.
 func (s *Server) Serve(ctx context.Context, listener net.Listener) error {
-	options := slices.Concat(rpcerror.ServerOptions(s.config.Logger), rpcerror.CheckRelease("this CLI"), s.config.identifyCallers(),
-		s.config.afterWhole(), []grpc.ServerOption{adminrpc.HandingOver(), grpc.MaxRecvMsgSize(maxRequest)})
+	return s.serve(ctx, listener, append(s.config.identifyCallers(), grpc.MaxRecvMsgSize(maxRequest)))
+}
+
+// serve serves the clients that the options in access authorize.
+func (s *Server) serve(ctx context.Context, listener net.Listener, access []grpc.ServerOption) error {
+	options := slices.Concat(rpcerror.ServerOptions(s.config.Logger), rpcerror.CheckRelease("this CLI"), access,
+		s.config.afterWhole(), []grpc.ServerOption{adminrpc.HandingOver()})
 	server := grpc.NewServer(options...)
 	adminrpc.RegisterConfigServer(server, &objects{config: s.config})
 	adminrpc.RegisterMeshServer(server, &meshServer{config: s.config, asking: make(chan struct{}, 1)})

@@ -111,6 +111,8 @@ type Settings struct {
 type ControlPlane struct {
 	// ServeAdmin serves the admin API on one more listener.
 	ServeAdmin func(context.Context, net.Listener) error
+	// ServeTeams serves it to connections whose remote address is a scope.Peer.
+	ServeTeams func(context.Context, net.Listener) error
 	// MoveGateways publishes new addresses of the east-west gateways to the federation.
 	MoveGateways func(ctx context.Context, addresses []string) error
 	// UseHubs replaces them by ports at other members.

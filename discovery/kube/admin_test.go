@@ -12,13 +12,13 @@ import (
 )
 
 // authenticationAPI is an API server that responds to POSTs at the given paths with a kind and its status, and forbids
-// everything else. Requests other than SelfSubjectReviews must name the admin audience.
+// everything else. Requests other than SelfSubjectReviews must name one of our audiences.
 func authenticationAPI(t *testing.T, responses map[string][2]string) *Client {
 	t.Helper()
 	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		body, _ := io.ReadAll(r.Body)
 		response, ok := responses[r.URL.Path]
-		if !ok || r.Method != http.MethodPost || response[0] != "SelfSubjectReview" && !strings.Contains(string(body), adminAudience) {
+		if !ok || r.Method != http.MethodPost || response[0] != "SelfSubjectReview" && !strings.Contains(string(body), ".isthmus.dev") {
 			w.WriteHeader(http.StatusForbidden)
 			return
 		}

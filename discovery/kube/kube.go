@@ -9,7 +9,7 @@
 //	state.go, secret.go      files in Secrets
 //	lead.go, serve.go        leader election, and how the CLI finds the leader
 //	replicas.go              how proxies reach every replica
-//	review.go, inject.go     whose a token is, and whom new sidecars trust; admin.go the admin token
+//	review.go, inject.go     whose a token is, and whom new sidecars trust; admin.go the admin token, team.go a team's
 //	registry.go              objects, for commands; status.go what was found in them
 //	standing.go, cni.go      checks of the prerequisites that can change after the installation
 package kube

@@ -10,7 +10,6 @@ import (
 	authenticationv1 "k8s.io/api/authentication/v1"
 	corev1 "k8s.io/api/core/v1"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
-	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"isthmus.dev/isthmus/mesh"
 )
@@ -28,31 +27,48 @@ const (
 	podUID  = "authentication.kubernetes.io/pod-uid"
 )
 
+// reviewToken asks the API server whose a token is. One that is invalid or for another audience is ErrToken.
+func (c *Client) reviewToken(ctx context.Context, token, audience string) (none authenticationv1.UserInfo, _ error) {
+	request := &authenticationv1.TokenReview{Spec: authenticationv1.TokenReviewSpec{Token: token, Audiences: []string{audience}}}
+	var review authenticationv1.TokenReview
+	err := c.server.API(authenticationv1.SchemeGroupVersion).Post().Resource("tokenreviews").Body(request).Do(ctx).Into(&review)
+	switch {
+	case err != nil:
+		return none, fmt.Errorf("send a TokenReview to the API server: %w", err)
+	case !review.Status.Authenticated:
+		return none, fmt.Errorf("%w: %s", ErrToken, review.Status.Error)
+	case !slices.Contains(review.Status.Audiences, audience):
+		// An authenticator that knows no audiences accepts tokens for the API server too, and the review then names none.
+		return none, fmt.Errorf("%w: the API server did not confirm the audience %s", ErrToken, audience)
+	}
+	return review.Status.User, nil
+}
+
+// accountOf returns the ServiceAccount that a user is, or empty names.
+func accountOf(user authenticationv1.UserInfo) (namespace, account string) {
+	rest, isAccount := strings.CutPrefix(user.Username, "system:serviceaccount:")
+	if namespace, account, both := strings.Cut(rest, ":"); isAccount && both {
+		return namespace, account
+	}
+	return "", ""
+}
+
 // Review asks the API server whose a token is. One that is not for Isthmus, or that was made without a pod, is ErrToken.
 func (c *Client) Review(ctx context.Context, token string) (Pod, error) {
-	ask := &authenticationv1.TokenReview{Spec: authenticationv1.TokenReviewSpec{Token: token, Audiences: []string{mesh.TokenAudience}}}
-	var answer authenticationv1.TokenReview
-	if err := c.server.API(authenticationv1.SchemeGroupVersion).Post().Resource("tokenreviews").VersionedParams(&metav1.CreateOptions{}, metav1.ParameterCodec).Body(ask).Do(ctx).Into(&answer); err != nil {
-		return Pod{}, fmt.Errorf("send a TokenReview to the API server: %w", err)
+	user, err := c.reviewToken(ctx, token, mesh.TokenAudience)
+	if err != nil {
+		return Pod{}, err
 	}
-	if !answer.Status.Authenticated {
-		return Pod{}, fmt.Errorf("%w: %s", ErrToken, answer.Status.Error)
-	}
-	// An authenticator that knows no audiences accepts tokens for the API server too, and the review then names none.
-	if !slices.Contains(answer.Status.Audiences, mesh.TokenAudience) {
-		return Pod{}, fmt.Errorf("%w: the API server did not confirm the audience %s", ErrToken, mesh.TokenAudience)
-	}
-	rest, isAccount := strings.CutPrefix(answer.Status.User.Username, "system:serviceaccount:")
-	namespace, account, both := strings.Cut(rest, ":")
 	extra := func(key string) string {
-		if v := answer.Status.User.Extra[key]; len(v) == 1 {
+		if v := user.Extra[key]; len(v) == 1 {
 			return v[0]
 		}
 		return ""
 	}
+	namespace, account := accountOf(user)
 	p := Pod{Namespace: namespace, Name: extra(podName), UID: extra(podUID), Account: account}
-	if !isAccount || !both || p.Name == "" || p.UID == "" {
-		return Pod{}, fmt.Errorf("%w: it belongs to %s and is not bound to a pod", ErrToken, answer.Status.User.Username)
+	if account == "" || p.Name == "" || p.UID == "" {
+		return Pod{}, fmt.Errorf("%w: it belongs to %s and is not bound to a pod", ErrToken, user.Username)
 	}
 	return p, nil
 }

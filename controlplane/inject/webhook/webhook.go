@@ -48,6 +48,8 @@ type Config struct {
 	TrustsIstio func() bool
 	// Advise returns warnings about a valid, compiled object that depend on other objects. It may be nil.
 	Advise func(name mesh.ObjectName, value any) []mesh.Finding
+	// Others are more routes on the same port, by their patterns. RBAC lets teams send any GET request there.
+	Others map[string]http.Handler
 	Log    *slog.Logger
 }
 
@@ -68,6 +70,9 @@ func (c Config) routes() http.Handler {
 	mux.Handle("POST "+Path, admission(c.decide))
 	mux.Handle("POST "+ValidatePath, admission(c.validate))
 	mux.Handle("POST "+WarnPath, admission(c.warn))
+	for pattern, handler := range c.Others {
+		mux.Handle(pattern, handler)
+	}
 	return limited(mux)
 }
 

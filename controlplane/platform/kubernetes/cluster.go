@@ -24,6 +24,7 @@ import (
 	"isthmus.dev/isthmus/controlplane/proxies/gatewaysecrets"
 	"isthmus.dev/isthmus/discovery/kube"
 	"isthmus.dev/isthmus/internal/loglevel"
+	"isthmus.dev/isthmus/internal/netlisten"
 	"isthmus.dev/isthmus/mesh"
 	"isthmus.dev/isthmus/mesh/dataformat"
 	"isthmus.dev/isthmus/trust/crosscert"
@@ -65,6 +66,7 @@ type cluster struct {
 	imports   *mcs.Controller
 	machines  machines
 	renewal   *atomic.Pointer[webhook.Renewal]
+	teams     *atomic.Pointer[netlisten.Queue]
 	observed  *observed
 	writes    *reconcile.Monitor
 
@@ -81,7 +83,7 @@ func (r *replica) Open(ctx context.Context) (platform.Cluster, error) {
 		return nil, err
 	}
 	c := &cluster{Config: p.config, client: p.client, log: p.log, dir: p.dir, metrics: &p.probes.metrics, state: state, secrets: p.client.State(p.dir)}
-	c.renewal, c.guards = &p.renewal, p.guards
+	c.renewal, c.guards, c.teams = &p.renewal, p.guards, &p.teams
 	leaders, err := store.OpenKept(filepath.Join(p.dir, leadersDir), c.secrets)
 	if err == nil {
 		err = claimSecrets(leaders)
@@ -205,6 +207,12 @@ func (c *cluster) Parts(cp platform.ControlPlane) []platform.Part {
 				return err
 			}
 			return cp.ServeAdmin(ctx, listener)
+		}),
+		platform.LeaderOnly(func(ctx context.Context) error {
+			queue := netlisten.NewQueue(netlisten.QueueAddr("teams"))
+			c.teams.Store(queue)
+			defer c.teams.Store(nil)
+			return cp.ServeTeams(ctx, queue)
 		}),
 	}
 }

@@ -21,6 +21,7 @@ import (
 	"isthmus.dev/isthmus/internal/hint"
 	"isthmus.dev/isthmus/internal/httpserver"
 	"isthmus.dev/isthmus/internal/loglevel"
+	"isthmus.dev/isthmus/internal/netlisten"
 	"isthmus.dev/isthmus/mesh"
 	"isthmus.dev/isthmus/mesh/ipstack"
 )
@@ -33,6 +34,7 @@ type Config struct {
 	Sidecar              inject.Config
 	WebhookListen        string
 	WaiveAdminPermission bool
+	NoTeams              bool
 	Federation           Declaration
 	WebhookOnly          bool
 	ClusterDomain        mesh.ClusterDomain
@@ -57,6 +59,8 @@ type Platform struct {
 	guards *guards.Cache
 	// renewal is set once the webhook serves.
 	renewal atomic.Pointer[webhook.Renewal]
+	// teams is set while this replica leads; see teamPort.
+	teams atomic.Pointer[netlisten.Queue]
 	// connected is set once the registry is connected; never on a replica that serves only the webhooks.
 	connected atomic.Pointer[platform.State]
 }

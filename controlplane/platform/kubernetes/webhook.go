@@ -69,6 +69,7 @@ func (p *Platform) serveWebhook(ctx context.Context) error {
 	p.renewal.Store(renewal)
 	running.Go(func() { renewal.Run(ctx) })
 	return webhook.Serve(ctx, listener, webhook.Config{
+		Others:      p.teamRoutes(renewal),
 		Certificate: renewal.Shown.Load, Sidecar: sidecar, ClusterDomain: p.config.ClusterDomain, Log: log, Level: namespaces.Level,
 		TrustsIstio: func() bool { return p.guards.Settings().Istio != nil },
 		Guard: func(ctx context.Context, r inject.Request) error {

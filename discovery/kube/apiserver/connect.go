@@ -55,7 +55,7 @@ func (c *Client) Explain(err error, doing string) error {
 	case apierrors.IsUnauthorized(err):
 		return hint.Wrap(hint.Code(err, "not_allowed"), "the API server rejected your credentials; log in again, as for kubectl")
 	case apierrors.IsForbidden(err):
-		return hint.Wrap(hint.Code(err, "not_allowed"), "you need RBAC permission to list these objects; -n NAMESPACE limits the request to one namespace")
+		return hint.Wrap(hint.Code(err, "not_allowed"), "ask an administrator for the RBAC permission that this error names")
 	case errors.Is(err, context.DeadlineExceeded), apierrors.IsTimeout(err):
 		return hint.Wrap(hint.Code(err, "timeout"), "increase --timeout")
 	case apierrors.HasStatusCause(err, metav1.CauseTypeUnexpectedServerResponse) && apierrors.IsNotFound(err):
