@@ -12,6 +12,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"isthmus.dev/isthmus/api/rpc/adminrpc"
+	"isthmus.dev/isthmus/api/rpc/scope"
 	"isthmus.dev/isthmus/internal/exit"
 	"isthmus.dev/isthmus/internal/hint"
 	"isthmus.dev/isthmus/internal/terminal"
@@ -67,6 +68,9 @@ type Globals struct {
 	dirByFlag      bool
 	contextIsDemo  bool          // --context has set Cluster
 	defaultContext func() string // evaluated once, at its first use
+
+	mentioned []string    // words of the arguments and files that may be namespaces
+	team      scope.Scope // empty unless the user has only namespace permissions
 }
 
 // Run runs the command line and returns the exit code; it has then printed the error, if any. ctx is cancelled by the
@@ -139,6 +143,7 @@ func prepare(c *cobra.Command, g *Globals, started *bool) {
 				return err
 			}
 			*started = true
+			g.mentionArguments(c, args)
 			return run(c, args)
 		}
 	}

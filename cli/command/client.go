@@ -16,6 +16,7 @@ import (
 	"isthmus.dev/isthmus/api/adminpb"
 	"isthmus.dev/isthmus/api/rpc/adminrpc"
 	"isthmus.dev/isthmus/api/rpc/rpcerror"
+	"isthmus.dev/isthmus/api/rpc/scope"
 	"isthmus.dev/isthmus/internal/hint"
 	"isthmus.dev/isthmus/internal/terminal"
 	"isthmus.dev/isthmus/mesh/health"
@@ -52,7 +53,11 @@ func Connected(ctx context.Context, g *Globals, fn func(context.Context, Client)
 	}
 	defer conn.Close()
 	then := adminrpc.AsOf(conn, g.At)
-	return fn(ctx, Client{adminrpc.NewConfigClient(then), adminrpc.NewFederationClient(then), adminrpc.NewMeshClient(then), adminrpc.NewTrustClient(then), adminrpc.NewSecretsClient(then), adminrpc.NewProgramClient(then), adminrpc.NewObserversClient(then), adminrpc.NewInspectionClient(conn), adminrpc.NewRootCertificationClient(conn)})
+	trust := then
+	if !g.Scope().IsAll() { // a team gets only the phase of a rotation, for the dashboard's banner, which would misreport the rest
+		trust = scope.Conn(then, scope.Scope{})
+	}
+	return fn(ctx, Client{adminrpc.NewConfigClient(then), adminrpc.NewFederationClient(then), adminrpc.NewMeshClient(then), adminrpc.NewTrustClient(trust), adminrpc.NewSecretsClient(then), adminrpc.NewProgramClient(then), adminrpc.NewObserversClient(then), adminrpc.NewInspectionClient(conn), adminrpc.NewRootCertificationClient(conn)})
 }
 
 // EachCluster passes the messages of a stream to take, until the stream ends or take fails.

@@ -41,6 +41,8 @@ type Tunnel struct {
 	// Object returns an object of the cluster as decoded JSON, or nil if it does not exist.
 	Object func(ctx context.Context, apiVersion, kind, namespace, name string) (map[string]any, error)
 	Pods   Pods
+	// Teams serves the users who may not use DialAdmin. It may be nil.
+	Teams Teams
 }
 
 // Pods reaches other pods through the API server.
@@ -62,6 +64,11 @@ func (g *Globals) Connect(ctx context.Context) (*grpc.ClientConn, error) {
 	}
 	// The first connection is made here: gRPC would hide why it failed.
 	first, err := tunnel.DialAdmin(ctx)
+	if tunnel.Teams != nil && hint.CodeOf(err) == exit.CodeNotAllowed {
+		if tunnel.DialAdmin, err = g.asTeam(ctx, tunnel.Teams, err); err == nil {
+			first, err = tunnel.DialAdmin(ctx)
+		}
+	}
 	if err != nil {
 		return nil, err
 	}

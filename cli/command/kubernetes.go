@@ -99,8 +99,9 @@ func (open Opener) Tunnel(at Kubernetes) (Tunnel, error) {
 		return Tunnel{}, err
 	}
 	options := []grpc.DialOption{adminrpc.TakingOver(platform.Write), identifying(platform)}
+	teams, _ := platform.(Teams)
 	return Tunnel{
-		DialAdmin: platform.DialAdmin, DialMetrics: platform.DialMetrics, Options: options, Object: platform.Object, Pods: platform,
+		DialAdmin: platform.DialAdmin, DialMetrics: platform.DialMetrics, Options: options, Object: platform.Object, Pods: platform, Teams: teams,
 	}, nil
 }
 

@@ -66,7 +66,7 @@ The subcommands open Prometheus, Jaeger, Grafana, Kiali and a proxy's Envoy admi
 			if err != nil {
 				return hint.Wrap(fmt.Errorf("serve the dashboard: %w", err), "choose another --port, or use --port 0 to pick a free one")
 			}
-			server := dashboard.New(dashboard.Config{Admin: conn, Metrics: g, Bearer: bearer, Outside: outside, AllowTap: allowTap, AllowWrites: allowWrites, Target: new(targetOf(g, external != "")), OpenQueryAPIs: openAPIs})
+			server := dashboard.New(dashboard.Config{Admin: conn, Namespaces: g.Scope(), Metrics: g, Bearer: bearer, Outside: outside, AllowTap: allowTap, AllowWrites: allowWrites, Target: new(targetOf(g, external != "")), OpenQueryAPIs: openAPIs})
 			login := func() string { return dashboard.PageURL(server.URL(listener.Addr().String()), first, openAPIs) }
 			url := login()
 			if err := g.Printer.Print(terminal.View{Doc: map[string]string{"url": url}, Names: []string{url}, Text: func(p *terminal.Printer) { p.Printf("%s\n", url) }}); err != nil {

@@ -9,6 +9,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"isthmus.dev/isthmus/api/adminpb"
+	"isthmus.dev/isthmus/api/rpc/scope"
 	"isthmus.dev/isthmus/cli/command"
 	"isthmus.dev/isthmus/cli/machine"
 	"isthmus.dev/isthmus/deploy/chart"
@@ -42,6 +43,8 @@ On Kubernetes it also makes a TLS handshake with every other member's gateways, 
 dry run in each injected namespace (the first 20, or the one that -n names). It briefly runs a canary
 pod, whose request must pass through its sidecar, and one without a sidecar that resolves a
 ServiceImport. What you may not do is reported as not tried.
+
+With only namespace permissions, it lists the problems of those namespaces and checks nothing else.
 
 On an enrolled machine where no cluster is selected, it checks the machine's enrollments and workloads.
 
@@ -97,13 +100,18 @@ func check(c *cobra.Command, g *command.Globals, open command.Opener, canary, st
 		if response.GetProblems() != nil {
 			list, covered = response.GetProblems(), len(doc.Checks)
 		}
+		if !g.Scope().IsAll() { // a team's list omits the checks
+			trials, covered = false, 0
+			g.Printer.Progressf("not checked: the control plane, its certificates and its gateways; that needs permission to %s",
+				scope.AdminPermissions)
+		}
 		if err == nil && trials {
 			doc.Checks = append(doc.Checks, checkPeerGateways(ctx, cp, response)...)
 		}
 		return err
 	})
 	number, _, _ := exit.Of(err)
-	if number == exit.Usage || number == exit.Interrupted || err != nil && !g.At.IsZero() {
+	if number == exit.Usage || err != nil && !g.Scope().IsAll() || number == exit.Interrupted || err != nil && !g.At.IsZero() {
 		return err
 	}
 	if !g.At.IsZero() {

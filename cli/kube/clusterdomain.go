@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 
+	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
 	"k8s.io/apimachinery/pkg/runtime/schema"
@@ -20,11 +21,25 @@ func (c *Client) installedDomain(ctx context.Context) mesh.ClusterDomain {
 	return domainIn(installedArgs(ctx, c))
 }
 
-// installedWith is installedDomain, and also returns the IP stack. It assumes IPv4 where it may not look.
-func installedWith(ctx context.Context, c *Client) (mesh.ClusterDomain, ipstack.Stack) {
+// installedWith is installedDomain, and also returns the IP stack. Where it may not read the installation, the Services of the
+// namespace show the stack.
+func installedWith(ctx context.Context, c *Client, namespace string) (mesh.ClusterDomain, ipstack.Stack) {
 	args := installedArgs(ctx, c)
-	primary := installation.PrimaryAddress(ctx, c.Object)
-	return domainIn(args), ipstack.Of(primary, slices.Contains(args, "--dual-stack"))
+	if primary := installation.PrimaryAddress(ctx, c.Object); primary.IsValid() {
+		return domainIn(args), ipstack.Of(primary, slices.Contains(args, "--dual-stack"))
+	}
+	var services corev1.ServiceList
+	_ = c.server.Core().Get().Namespace(namespace).Resource("services").Do(ctx).Into(&services) // reading them later reports an error
+	has := func(family corev1.IPFamily) bool {
+		return slices.ContainsFunc(services.Items, func(s corev1.Service) bool { return slices.Contains(s.Spec.IPFamilies, family) })
+	}
+	switch v4, v6 := has(corev1.IPv4Protocol), has(corev1.IPv6Protocol); {
+	case v4 == v6:
+		return domainIn(args), ipstack.Dual
+	case v6:
+		return domainIn(args), ipstack.IPv6
+	}
+	return domainIn(args), ipstack.IPv4
 }
 
 func installedArgs(ctx context.Context, c *Client) (all []string) {

@@ -14,6 +14,7 @@ import (
 	"time"
 
 	corev1 "k8s.io/api/core/v1"
+	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
 	"k8s.io/client-go/tools/portforward"
@@ -209,7 +210,11 @@ func (c *Client) DialPod(ctx context.Context, namespace, name string, port int) 
 		}()
 		return nil, c.server.Explain(ctx.Err(), doing)
 	case d := <-done:
-		if d.err != nil {
+		if d.err != nil { // SPDY reports a denial only as text
+			forward := map[string]any{"verb": "create", "resource": "pods", "subresource": "portforward", "name": name}
+			if ok, err := c.may(ctx, namespace, forward); !ok && err == nil {
+				return nil, c.server.Explain(apierrors.NewForbidden(corev1.Resource("pods/portforward"), name, d.err), doing)
+			}
 			return nil, c.server.Explain(d.err, doing)
 		}
 		to = d.to

@@ -4,7 +4,7 @@
 //	prerequisites.go           what an installation needs; preflight.go tries it as dry runs, environment.go checks the nodes
 //	dryrun.go, canary.go       the trial pods of `isthmus check`
 //	coredns.go                 the clusterset zone; corednspatch.go adds it, corednscheck.go tests it
-//	forward.go                 port forwarding to the leader and to pods
+//	forward.go                 port forwarding to the leader and to pods; team.go connects users who may not
 //	read.go, clusterdomain.go  reading a cluster once, as its control plane would
 //	locate.go, write.go        reading and writing single objects; tlssecret.go writes TLS Secrets
 package kube

@@ -122,11 +122,15 @@ func (r reference) same(other reference) bool {
 
 // allowed reports whether the client may perform a request.
 func (c *Client) allowed(ctx context.Context, verb string, resource schema.GroupResource, namespace string) (bool, error) {
+	return c.may(ctx, namespace, map[string]any{"verb": verb, "group": resource.Group, "resource": resource.Resource})
+}
+
+// may is allowed for any resourceAttributes of a SelfSubjectAccessReview.
+func (c *Client) may(ctx context.Context, namespace string, attributes map[string]any) (bool, error) {
+	attributes["namespace"] = namespace
 	reviews := c.server.Dynamic.Resource(schema.GroupVersionResource{Group: "authorization.k8s.io", Version: "v1", Resource: "selfsubjectaccessreviews"})
 	review, err := reviews.Create(ctx, &unstructured.Unstructured{Object: map[string]any{
-		"apiVersion": "authorization.k8s.io/v1", "kind": "SelfSubjectAccessReview", "spec": map[string]any{"resourceAttributes": map[string]any{
-			"verb": verb, "group": resource.Group, "resource": resource.Resource, "namespace": namespace,
-		}},
+		"apiVersion": "authorization.k8s.io/v1", "kind": "SelfSubjectAccessReview", "spec": map[string]any{"resourceAttributes": attributes},
 	}}, metav1.CreateOptions{})
 	if err != nil {
 		return false, c.server.Explain(err, "check your RBAC permissions")

@@ -18,7 +18,7 @@ func (c *Client) Read(ctx context.Context, namespace string, domain mesh.Cluster
 	if err != nil {
 		return nil, err
 	}
-	installed, stack := installedWith(ctx, c)
+	installed, stack := installedWith(ctx, c, namespace)
 	return c.registry.Read(ctx, served, namespace, &config.Compiler{ClusterDomain: cmp.Or(domain, installed), IPStack: stack})
 }
 

@@ -12,6 +12,7 @@ import (
 	"isthmus.dev/isthmus/cli/command"
 	"isthmus.dev/isthmus/config"
 	"isthmus.dev/isthmus/internal/exit"
+	"isthmus.dev/isthmus/internal/hint"
 	"isthmus.dev/isthmus/internal/terminal"
 	"isthmus.dev/isthmus/mesh"
 	"isthmus.dev/isthmus/mesh/ipstack"
@@ -110,6 +111,9 @@ func analyzeKubernetes(ctx context.Context, g *command.Globals, offline Config, 
 	if err != nil && len(request.GetFiles()) > 0 && g.DefaultContext() != "" && !errors.Is(err, context.Canceled) {
 		g.Printer.Progressf("warning: %v", err)
 		return analyzeAlone(g, offline, request, domain, "cannot read context "+terminal.Clean(g.DefaultContext()))
+	}
+	if g.Namespace == "" && hint.CodeOf(err) == exit.CodeNotAllowed {
+		return hint.Wrapf(err, "if your permissions cover one namespace, select it with -n; otherwise, %s", hint.Of(err))
 	}
 	if err != nil {
 		return err

@@ -27,6 +27,7 @@ var (
 	_ command.IstioReader  = kubelist.Client{}
 	_ command.PolicyReader = kubelist.Client{}
 	_ command.SecretWriter = kubelist.Client{}
+	_ command.Teams        = kubelist.Client{}
 )
 
 func main() {
