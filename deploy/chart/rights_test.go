@@ -30,6 +30,9 @@ func permissionsOf(t *testing.T, values, account string) (rows []string) {
 			t.Fatal(err)
 		}
 		rules[o.Kind+"/"+o.Name] = append(rules[o.Kind+"/"+o.Name], o.Rules...)
+		if o.Name == "isthmus-teams" { // every user has it; see TestEveryUserMayOnlyGetTheWebhookPort
+			continue
+		}
 		if slices.ContainsFunc(o.Subjects, func(s rbacv1.Subject) bool { return s.Name == account || s.Kind != "ServiceAccount" }) {
 			bindings = append(bindings, o.RoleBinding)
 		}

@@ -674,6 +674,14 @@ egress:
     # The autoscaler's `behavior`.
     behavior: {}
 
+# Users who have only namespace permissions. See docs/tasks/teams.md.
+teams:
+  # Add the ClusterRoles isthmus-view and isthmus-edit to the built-in roles view, edit and admin.
+  aggregateRoles: false
+  # The groups whose CLI may connect to the control plane, which shows each user only their namespaces. Empty turns that off.
+  # @schema {items: {type: string}}
+  groups: ["system:authenticated"]
+
 # A dashboard at a stable address, where users sign in and see only their namespaces.
 # See docs/tasks/dashboard-shared.md.
 dashboard:

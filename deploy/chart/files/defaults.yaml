@@ -245,6 +245,8 @@ spire.enabled: {"default":false,"type":"boolean"}
 spire.image: {"default":"ghcr.io/spiffe/spire-server:1.15.5","type":"string"}
 spire.logLevel: {"default":"info","type":"string"}
 spire.resources: {"mergedByHelm":true,"type":"object"}
+teams.aggregateRoles: {"default":false,"type":"boolean"}
+teams.groups: {"default":["system:authenticated"],"type":"array"}
 validation.mode: {"default":"reject","type":"string"}
 vault.address: {"default":"","type":"string"}
 vault.caSecret: {"default":"","type":"string"}

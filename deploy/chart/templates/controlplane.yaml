@@ -153,6 +153,9 @@ spec:
         {{- else if hasKey .Values.controlPlane "requireAdminPermission" }}
         - --require-admin-permission=false
         {{- end }}
+        {{- if not .Values.teams.groups }}
+        - --no-teams
+        {{- end }}
         {{- with .Values.controlPlane.args }}
         {{- toYaml . | nindent 8 }}
         {{- end }}
