@@ -29,7 +29,7 @@ KUBE_CHECKS = $(KUBE_TEST) -tags $(TIERS)
 # The stages of each line need the same lab, and uninstall what they install. test-all gives them one lab.
 THREE_CLUSTERS := test-kube-install test-kube-guides test-kube-mesh test-kube-faults
 TWO_CLUSTERS := test-kube-upgrade test-kube-gateways
-TWO_SMALL_CLUSTERS := test-kube-database test-kube-incidents conformance-mcs
+TWO_SMALL_CLUSTERS := test-kube-database test-kube-teams test-kube-incidents conformance-mcs
 $(THREE_CLUSTERS): SAME_LAB = $(THREE_CLUSTERS)
 $(TWO_CLUSTERS): SAME_LAB = $(TWO_CLUSTERS)
 $(TWO_CLUSTERS): SHAPE = -clusters 2
@@ -83,6 +83,9 @@ test-kube-kind:
 
 test-kube-database:
 	$(call lab-checks,-tags $(TIERS) -run '^TestDatabaseAcrossClusters$$')
+
+test-kube-teams:
+	$(call lab-checks,-tags $(TIERS) -run '^TestTeams$$')
 
 test-kube-incidents:
 	$(call lab-checks,-tags $(TIERS) -run '^Test(DashboardWithPrometheus|Incidents)$$')

@@ -19,6 +19,7 @@ func TestGuide(t *testing.T) {
 	}
 	for _, page := range pages {
 		if _, err := os.Stat(filepath.Join(command.Dir, "scripts", page)); page != "install.md" && page != helmPage && page != replacePage && page != natPage && page != istioPage &&
+			page != teamsPage && page != movePage &&
 			page != primariesPage && page != dashboardPage && page != gitOpsPage && page != stagedPage && page != databasePage && page != kindPage && !errors.Is(err, fs.ErrNotExist) {
 			t.Errorf("docs/%s did not run: name it in a run_pages line of the page that precedes it", page)
 		}

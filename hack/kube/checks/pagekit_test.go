@@ -165,6 +165,9 @@ func writeContexts(t *testing.T, path string) string {
 
 const dashboardPage = "tasks/dashboard-shared.md"
 
+// teamsPage and movePage run as a user with only namespace permissions, so TestGuide does not run them.
+const teamsPage, movePage = "tasks/teams.md", "tasks/move-service.md"
+
 // databasePage needs MongoDB and a link to cut, so TestGuide does not run it.
 const databasePage = "tasks/database.md"
 
