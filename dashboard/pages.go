@@ -32,14 +32,13 @@ type clients struct {
 	finder     *finder
 	writes     bool                     // pages may change something
 	conn       grpc.ClientConnInterface // of the clients above
-	scope      scope.Scope              // what conn is limited to
 	target     []string                 // see Config
 }
 
 // clientsOf ask about a time; zero: now.
 func clientsOf(conn grpc.ClientConnInterface, at time.Time) clients {
 	conn = adminrpc.AsOf(conn, at)
-	return clients{adminrpc.NewFederationClient(conn), adminrpc.NewMeshClient(conn), adminrpc.NewConfigClient(conn), adminrpc.NewTrustClient(conn), &finder{}, false, conn, scope.All(), nil}
+	return clients{adminrpc.NewFederationClient(conn), adminrpc.NewMeshClient(conn), adminrpc.NewConfigClient(conn), adminrpc.NewTrustClient(conn), &finder{}, false, conn, nil}
 }
 
 // within returns clients that see only some namespaces.
@@ -48,7 +47,7 @@ func (c clients) within(s scope.Scope) clients {
 		return c
 	}
 	out := clientsOf(scope.Conn(c.conn, s), time.Time{}) // with an empty search index of their own
-	out.writes, out.scope, out.target = c.writes, s, c.target
+	out.writes, out.target = c.writes, c.target
 	return out
 }
 

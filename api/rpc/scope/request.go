@@ -18,6 +18,7 @@ import (
 	"isthmus.dev/isthmus/api/rpc/rpcerror"
 	"isthmus.dev/isthmus/internal/hint"
 	"isthmus.dev/isthmus/mesh"
+	"isthmus.dev/isthmus/mesh/clientname"
 )
 
 // AdminPermissions names what a Kubernetes user needs for unrestricted access to the admin API.
@@ -51,6 +52,17 @@ func (s Scope) check(request proto.Message) (proto.Message, error) {
 	case *adminpb.QueryRequest:
 		r.Expression, err = s.PromQL(r.GetExpression())
 		return r, err
+	case *adminpb.ExplainRequest:
+		r.From, err = s.pin(r.GetFrom(), r.GetNamespace())
+		return r, err
+	case *adminpb.AuthorizeRequest:
+		r.Workload, err = s.pin(r.GetWorkload(), r.GetWorkloadNamespace())
+		return r, err
+	case *adminrpc.PreviewRouteRequest:
+		if r.GetFrom() != "" {
+			r.From, err = s.pin(r.GetFrom(), r.GetNamespace())
+		}
+		return r, cmp.Or(s.Require(cmp.Or(r.GetNamespace(), "default")), err)
 	case *adminpb.CheckRequest: // a team cannot make the control plane probe other systems at will
 		r.Recent = true
 		return r, nil
@@ -76,7 +88,7 @@ func namespacesOf(request proto.Message) ([]string, error) {
 		if r.GetOutside() {
 			return nil, Denied("the policies of an ingress gateway require access to all namespaces")
 		}
-		return []string{namespaceOfName(r.GetWorkload(), r.GetWorkloadNamespace())}, nil
+		return nil, nil
 	case *adminpb.TapRequest:
 		f := r.GetFilter()
 		if f.GetFrom().GetName() != "" && f.GetFrom().GetNamespace() == "" {
@@ -115,28 +127,42 @@ func changedNamespaces(changes []*adminpb.ExplainChange) (out []string, err erro
 	return out, nil
 }
 
-// namespaceOfName returns the namespace of NAMESPACE/NAME, NAME.NAMESPACE, a Service's DNS name, or else the fallback.
-func namespaceOfName(name, fallback string) string {
-	if namespace, _, ok := strings.Cut(name, "/"); ok {
-		return namespace
+// pin rewrites the name of a workload to its first reading in the scope, so that the control plane searches no other namespace.
+func (s Scope) pin(name, namespace string) (string, error) {
+	short, _, _ := strings.Cut(name, ".svc.") // in any cluster domain
+	client, err := clientname.Parse(short, cmp.Or(namespace, "default"))
+	if err != nil {
+		return "", hint.Code(statusError{codes.InvalidArgument, err.Error()}, "usage")
 	}
+	for _, n := range client.Names {
+		if !s.Allows(n.Namespace) {
+			continue
+		}
+		pinned := n.Namespace + "/" + n.Name
+		if n.Type != "" {
+			pinned = string(n.Type) + "/" + n.Name + "." + n.Namespace
+		}
+		return strings.TrimSuffix(pinned+"@"+string(client.Cluster), "@"), nil
+	}
+	return "", s.Require("")
+}
+
+// namespaceOfName returns the namespace of NAME.NAMESPACE or of a Service's DNS name, or "".
+func namespaceOfName(name string) string {
 	name, _, _ = strings.Cut(name+".", ".svc.")
-	if _, namespace, ok := strings.CutLast(strings.TrimSuffix(name, "."), "."); ok {
-		return namespace
-	}
-	return cmp.Or(fallback, "default")
+	_, namespace, _ := strings.CutLast(strings.TrimSuffix(name, "."), ".")
+	return namespace
 }
 
 // concernsOnlyViewer reports whether everything that a checked request names is in the scope.
 func (v view) concernsOnlyViewer() bool {
 	switch r := v.request.(type) {
-	case nil:
+	case nil, *adminrpc.PreviewRouteRequest: // the control plane may choose any client for a preview
 		return false
-	case *adminpb.ForecastRequest:
+	case *adminpb.ForecastRequest, *adminpb.AuthorizeRequest:
 		return true
 	case *adminpb.ExplainRequest:
-		from := namespaceOfName(r.GetFrom(), r.GetNamespace())
-		return v.Allows(from) && v.Allows(namespaceOfName(r.GetHost(), from))
+		return !strings.ContainsAny(r.GetHost(), ".:") || v.Allows(namespaceOfName(r.GetHost()))
 	}
 	named, _ := namespacesOf(v.request) // check has reported the error
 	return len(named) > 0
@@ -151,7 +177,7 @@ func (v view) failure(err error) error {
 	}
 	err = rpcerror.Error(rpcerror.Status(err))
 	code := status.Code(err)
-	_, explains := v.request.(*adminpb.ExplainRequest) // any of its errors may describe the host
+	_, explains := v.request.(interface{ GetHost() string }) // any of its errors may describe the host
 	if !v.concernsOnlyViewer() && (code == codes.NotFound || explains && code != codes.Unavailable && code != codes.DeadlineExceeded) {
 		return errHidden
 	}

@@ -144,7 +144,7 @@ var rules = map[protoreflect.FullName]rule{
 	v1 + "GatewaySummary":        {keep: when(ownObject[*adminrpc.GatewaySummary])},
 	v1 + "GatewayServer":         {plain: "tls hosts"},
 	v1 + "DescribeResponse":      {plain: "yaml", keep: when(ownObject[*adminrpc.DescribeResponse])},
-	v1 + "PreviewRouteResponse":  {plain: "request", prose: "from host"},
+	v1 + "PreviewRouteResponse":  {plain: "request from host", keep: when(maskPreview)},
 	v1 + "WorkloadSummary": {
 		plain: "namespace name workload app kind proxy service_account address zone services",
 		keep:  when(inNamespace[*adminrpc.WorkloadSummary]),

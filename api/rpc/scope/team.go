@@ -5,6 +5,7 @@ import (
 	"strings"
 
 	"isthmus.dev/isthmus/api/adminpb"
+	"isthmus.dev/isthmus/api/rpc/adminrpc"
 )
 
 // This file has the rules of the messages that only the CLI receives in full.
@@ -33,7 +34,15 @@ func keepRuling(v view, r *adminpb.AuthorizeResponse) bool {
 	if r.GetObject() != "" && !v.AllowsObject(r.GetObject()) {
 		r.Object, r.Path, r.Line = Hidden, "", 0
 	}
-	return v.Allows(namespaceOfName(r.GetWorkload(), ""))
+	return r.GetWorkload() == "" || v.Allows(namespaceOfName(r.GetWorkload())) // an undecided dry run names none
+}
+
+// maskPreview hides the client that the control plane has chosen, if it is in another namespace.
+func maskPreview(v view, r *adminrpc.PreviewRouteResponse) bool {
+	if !v.Allows(namespaceOfName(r.GetFrom())) {
+		r.From = Hidden
+	}
+	return v.AllowsHost(r.GetHost())
 }
 
 // ownsHost reports whether a host is a service in the scope.

@@ -39,7 +39,7 @@ var adminOnly = strings.Fields(`
 	Drain/DrainStatus Drain/SetDrained
 	Federation/BlockCluster Federation/CreateToken Federation/EvictCluster Federation/GrantNamespaces Federation/Init Federation/Join
 	Federation/Leave Federation/ListTokens Federation/RevokeToken
-	Mesh/DeregisterWorkload Mesh/InspectProxy Mesh/PreviewRoute Mesh/RegisterWorkload
+	Mesh/DeregisterWorkload Mesh/InspectProxy Mesh/RegisterWorkload
 	Trust/AbortRotation Trust/AcceptLink Trust/Audit Trust/BackupAuthority Trust/ListLinks Trust/MakeLink Trust/RemoveLink
 	Trust/RenewRecovery Trust/RestoreAuthority Trust/ResumeRotation Trust/RotateRoot Trust/ServeBundle Trust/TrustBundle Trust/VerifyTrust`)
 
@@ -161,11 +161,12 @@ func requestsAbout(method protoreflect.MethodDescriptor, team string) []proto.Me
 	api := team + "-api"
 	choices := map[protoreflect.Name][]any{
 		"namespace": {team, ""}, "name": {api, ""}, "all_namespaces": {true, false}, "why": {true, false}, "idle": {true},
-		"problems": {true}, "account": {"robot"}, "expression": {"istio_requests_total", `sum by (source_workload) (istio_requests_total)`},
-		"kind":     {"VirtualService", "service", "workload", "route"},
-		"workload": {api + "." + team, team + "/" + api + "-1", api + "-2." + team},
-		"from":     {api + "." + team, "shop-api.shop", "vault-api.vault"},
-		"host":     {api + "." + team + ".svc.cluster.local", api + "." + team, api + "x." + team},
+		"problems": {true}, "account": {"robot"}, "route": {"http[0]"},
+		"expression": {"istio_requests_total", `sum by (source_workload) (istio_requests_total)`},
+		"kind":       {"VirtualService", "service", "workload", "route"},
+		"workload":   {api + "." + team, team + "/" + api + "-1", api + "-2." + team, "east/" + team + "/" + api, "svc/" + api + "." + team},
+		"from":       {api + "." + team, "east/" + team + "/" + api, "shop-api.shop", "vault-api.vault", ""},
+		"host":       {api + "." + team + ".svc.cluster.local", api + "." + team, api + "x." + team, ""},
 	}
 	out, fields := []proto.Message{newMessage(method.Input())}, method.Input().Fields()
 	for i := range fields.Len() {
