@@ -32,7 +32,7 @@ func (r *process) allChecks(cluster platform.Cluster, local *observability.Clust
 			{checks.Ledger(p.Ledger)},
 			{checks.Store(local.Telemetry.Metrics.Gaps(), p.Lost())},
 			{checks.Logs(p.Signals.Unwritten(), now)},
-			{checks.Applications(s.Workloads, p.Tracker.All())},
+			checks.Applications(s.Workloads, p.Tracker.All()),
 			{checks.Addresses(allocator.Without())},
 			{checks.Secrets(s.Certificates(), now)},
 			checks.HostLoads(p.Tracker.All(), now),

@@ -210,7 +210,7 @@ func (x PortHealth_State) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use PortHealth_State.Descriptor instead.
 func (PortHealth_State) EnumDescriptor() ([]byte, []int) {
-	return file_api_workloadpb_workload_proto_rawDescGZIP(), []int{12, 0}
+	return file_api_workloadpb_workload_proto_rawDescGZIP(), []int{13, 0}
 }
 
 // Token is handed to a new proxy through an inherited file descriptor. One use, 60 seconds.
@@ -846,6 +846,8 @@ type HealthReport struct {
 	MovedBatch uint64 `protobuf:"varint,12,opt,name=moved_batch,json=movedBatch,proto3" json:"moved_batch,omitempty"`
 	// Why the agent cannot use sock_diag(7). Empty if it can.
 	SockDiagError string `protobuf:"bytes,13,opt,name=sock_diag_error,json=sockDiagError,proto3" json:"sock_diag_error,omitempty"`
+	// Set if the agent has checked the application's ports, by probes or in the kernel's socket table.
+	Listening     *Listening `protobuf:"bytes,14,opt,name=listening,proto3" json:"listening,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -971,6 +973,67 @@ func (x *HealthReport) GetSockDiagError() string {
 	return ""
 }
 
+func (x *HealthReport) GetListening() *Listening {
+	if x != nil {
+		return x.Listening
+	}
+	return nil
+}
+
+// Listening has the target ports without a listener on the workload's address, if the application is not probed. They do not
+// affect readiness.
+type Listening struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Closed        []uint32               `protobuf:"varint,1,rep,packed,name=closed,proto3" json:"closed,omitempty"`
+	LoopbackOnly  []uint32               `protobuf:"varint,2,rep,packed,name=loopback_only,json=loopbackOnly,proto3" json:"loopback_only,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Listening) Reset() {
+	*x = Listening{}
+	mi := &file_api_workloadpb_workload_proto_msgTypes[9]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Listening) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Listening) ProtoMessage() {}
+
+func (x *Listening) ProtoReflect() protoreflect.Message {
+	mi := &file_api_workloadpb_workload_proto_msgTypes[9]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Listening.ProtoReflect.Descriptor instead.
+func (*Listening) Descriptor() ([]byte, []int) {
+	return file_api_workloadpb_workload_proto_rawDescGZIP(), []int{9}
+}
+
+func (x *Listening) GetClosed() []uint32 {
+	if x != nil {
+		return x.Closed
+	}
+	return nil
+}
+
+func (x *Listening) GetLoopbackOnly() []uint32 {
+	if x != nil {
+		return x.LoopbackOnly
+	}
+	return nil
+}
+
 type TunnelReport struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// By each cluster at the other end of a tunnel: why the tunnel is down at this gateway, or "" if it is up.
@@ -987,7 +1050,7 @@ type TunnelReport struct {
 
 func (x *TunnelReport) Reset() {
 	*x = TunnelReport{}
-	mi := &file_api_workloadpb_workload_proto_msgTypes[9]
+	mi := &file_api_workloadpb_workload_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -999,7 +1062,7 @@ func (x *TunnelReport) String() string {
 func (*TunnelReport) ProtoMessage() {}
 
 func (x *TunnelReport) ProtoReflect() protoreflect.Message {
-	mi := &file_api_workloadpb_workload_proto_msgTypes[9]
+	mi := &file_api_workloadpb_workload_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1012,7 +1075,7 @@ func (x *TunnelReport) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TunnelReport.ProtoReflect.Descriptor instead.
 func (*TunnelReport) Descriptor() ([]byte, []int) {
-	return file_api_workloadpb_workload_proto_rawDescGZIP(), []int{9}
+	return file_api_workloadpb_workload_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *TunnelReport) GetFailures() map[string]string {
@@ -1055,7 +1118,7 @@ type LoadFailure struct {
 
 func (x *LoadFailure) Reset() {
 	*x = LoadFailure{}
-	mi := &file_api_workloadpb_workload_proto_msgTypes[10]
+	mi := &file_api_workloadpb_workload_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1067,7 +1130,7 @@ func (x *LoadFailure) String() string {
 func (*LoadFailure) ProtoMessage() {}
 
 func (x *LoadFailure) ProtoReflect() protoreflect.Message {
-	mi := &file_api_workloadpb_workload_proto_msgTypes[10]
+	mi := &file_api_workloadpb_workload_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1080,7 +1143,7 @@ func (x *LoadFailure) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LoadFailure.ProtoReflect.Descriptor instead.
 func (*LoadFailure) Descriptor() ([]byte, []int) {
-	return file_api_workloadpb_workload_proto_rawDescGZIP(), []int{10}
+	return file_api_workloadpb_workload_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *LoadFailure) GetTarget() string {
@@ -1124,7 +1187,7 @@ type Secrets struct {
 
 func (x *Secrets) Reset() {
 	*x = Secrets{}
-	mi := &file_api_workloadpb_workload_proto_msgTypes[11]
+	mi := &file_api_workloadpb_workload_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1136,7 +1199,7 @@ func (x *Secrets) String() string {
 func (*Secrets) ProtoMessage() {}
 
 func (x *Secrets) ProtoReflect() protoreflect.Message {
-	mi := &file_api_workloadpb_workload_proto_msgTypes[11]
+	mi := &file_api_workloadpb_workload_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1149,7 +1212,7 @@ func (x *Secrets) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Secrets.ProtoReflect.Descriptor instead.
 func (*Secrets) Descriptor() ([]byte, []int) {
-	return file_api_workloadpb_workload_proto_rawDescGZIP(), []int{11}
+	return file_api_workloadpb_workload_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *Secrets) GetAnchors() []byte {
@@ -1199,7 +1262,7 @@ type PortHealth struct {
 
 func (x *PortHealth) Reset() {
 	*x = PortHealth{}
-	mi := &file_api_workloadpb_workload_proto_msgTypes[12]
+	mi := &file_api_workloadpb_workload_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1211,7 +1274,7 @@ func (x *PortHealth) String() string {
 func (*PortHealth) ProtoMessage() {}
 
 func (x *PortHealth) ProtoReflect() protoreflect.Message {
-	mi := &file_api_workloadpb_workload_proto_msgTypes[12]
+	mi := &file_api_workloadpb_workload_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1224,7 +1287,7 @@ func (x *PortHealth) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PortHealth.ProtoReflect.Descriptor instead.
 func (*PortHealth) Descriptor() ([]byte, []int) {
-	return file_api_workloadpb_workload_proto_rawDescGZIP(), []int{12}
+	return file_api_workloadpb_workload_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *PortHealth) GetPort() uint32 {
@@ -1272,7 +1335,7 @@ type HealthAck struct {
 
 func (x *HealthAck) Reset() {
 	*x = HealthAck{}
-	mi := &file_api_workloadpb_workload_proto_msgTypes[13]
+	mi := &file_api_workloadpb_workload_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1284,7 +1347,7 @@ func (x *HealthAck) String() string {
 func (*HealthAck) ProtoMessage() {}
 
 func (x *HealthAck) ProtoReflect() protoreflect.Message {
-	mi := &file_api_workloadpb_workload_proto_msgTypes[13]
+	mi := &file_api_workloadpb_workload_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1297,7 +1360,7 @@ func (x *HealthAck) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HealthAck.ProtoReflect.Descriptor instead.
 func (*HealthAck) Descriptor() ([]byte, []int) {
-	return file_api_workloadpb_workload_proto_rawDescGZIP(), []int{13}
+	return file_api_workloadpb_workload_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *HealthAck) GetDrain() bool {
@@ -1374,7 +1437,7 @@ type Question struct {
 
 func (x *Question) Reset() {
 	*x = Question{}
-	mi := &file_api_workloadpb_workload_proto_msgTypes[14]
+	mi := &file_api_workloadpb_workload_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1386,7 +1449,7 @@ func (x *Question) String() string {
 func (*Question) ProtoMessage() {}
 
 func (x *Question) ProtoReflect() protoreflect.Message {
-	mi := &file_api_workloadpb_workload_proto_msgTypes[14]
+	mi := &file_api_workloadpb_workload_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1399,7 +1462,7 @@ func (x *Question) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Question.ProtoReflect.Descriptor instead.
 func (*Question) Descriptor() ([]byte, []int) {
-	return file_api_workloadpb_workload_proto_rawDescGZIP(), []int{14}
+	return file_api_workloadpb_workload_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *Question) GetId() uint64 {
@@ -1453,7 +1516,7 @@ type Answer struct {
 
 func (x *Answer) Reset() {
 	*x = Answer{}
-	mi := &file_api_workloadpb_workload_proto_msgTypes[15]
+	mi := &file_api_workloadpb_workload_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1465,7 +1528,7 @@ func (x *Answer) String() string {
 func (*Answer) ProtoMessage() {}
 
 func (x *Answer) ProtoReflect() protoreflect.Message {
-	mi := &file_api_workloadpb_workload_proto_msgTypes[15]
+	mi := &file_api_workloadpb_workload_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1478,7 +1541,7 @@ func (x *Answer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Answer.ProtoReflect.Descriptor instead.
 func (*Answer) Descriptor() ([]byte, []int) {
-	return file_api_workloadpb_workload_proto_rawDescGZIP(), []int{15}
+	return file_api_workloadpb_workload_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *Answer) GetId() uint64 {
@@ -1576,7 +1639,7 @@ const file_api_workloadpb_workload_proto_rawDesc = "" +
 	"\x04port\x18\x03 \x01(\rR\x04port\"C\n" +
 	"\x06Bundle\x12\x14\n" +
 	"\x05roots\x18\x01 \x03(\fR\x05roots\x12#\n" +
-	"\rtrust_domains\x18\x02 \x03(\tR\ftrustDomains\"\x83\x04\n" +
+	"\rtrust_domains\x18\x02 \x03(\tR\ftrustDomains\"\xc1\x04\n" +
 	"\fHealthReport\x12\x14\n" +
 	"\x05ready\x18\x01 \x01(\bR\x05ready\x12\x18\n" +
 	"\amessage\x18\x02 \x01(\tR\amessage\x125\n" +
@@ -1594,7 +1657,11 @@ const file_api_workloadpb_workload_proto_rawDesc = "" +
 	"movedSlots\x12\x1f\n" +
 	"\vmoved_batch\x18\f \x01(\x04R\n" +
 	"movedBatch\x12&\n" +
-	"\x0fsock_diag_error\x18\r \x01(\tR\rsockDiagError\"\xf9\x01\n" +
+	"\x0fsock_diag_error\x18\r \x01(\tR\rsockDiagError\x12<\n" +
+	"\tlistening\x18\x0e \x01(\v2\x1e.isthmus.workload.v1.ListeningR\tlistening\"H\n" +
+	"\tListening\x12\x16\n" +
+	"\x06closed\x18\x01 \x03(\rR\x06closed\x12#\n" +
+	"\rloopback_only\x18\x02 \x03(\rR\floopbackOnly\"\xf9\x01\n" +
 	"\fTunnelReport\x12K\n" +
 	"\bfailures\x18\x01 \x03(\v2/.isthmus.workload.v1.TunnelReport.FailuresEntryR\bfailures\x12\x18\n" +
 	"\aaddress\x18\x02 \x01(\tR\aaddress\x12\x1e\n" +
@@ -1683,7 +1750,7 @@ func file_api_workloadpb_workload_proto_rawDescGZIP() []byte {
 }
 
 var file_api_workloadpb_workload_proto_enumTypes = make([]protoimpl.EnumInfo, 3)
-var file_api_workloadpb_workload_proto_msgTypes = make([]protoimpl.MessageInfo, 19)
+var file_api_workloadpb_workload_proto_msgTypes = make([]protoimpl.MessageInfo, 20)
 var file_api_workloadpb_workload_proto_goTypes = []any{
 	(Subject)(0),              // 0: isthmus.workload.v1.Subject
 	(IssueRequest_Purpose)(0), // 1: isthmus.workload.v1.IssueRequest.Purpose
@@ -1697,36 +1764,38 @@ var file_api_workloadpb_workload_proto_goTypes = []any{
 	(*ServiceRecord)(nil),     // 9: isthmus.workload.v1.ServiceRecord
 	(*Bundle)(nil),            // 10: isthmus.workload.v1.Bundle
 	(*HealthReport)(nil),      // 11: isthmus.workload.v1.HealthReport
-	(*TunnelReport)(nil),      // 12: isthmus.workload.v1.TunnelReport
-	(*LoadFailure)(nil),       // 13: isthmus.workload.v1.LoadFailure
-	(*Secrets)(nil),           // 14: isthmus.workload.v1.Secrets
-	(*PortHealth)(nil),        // 15: isthmus.workload.v1.PortHealth
-	(*HealthAck)(nil),         // 16: isthmus.workload.v1.HealthAck
-	(*Question)(nil),          // 17: isthmus.workload.v1.Question
-	(*Answer)(nil),            // 18: isthmus.workload.v1.Answer
-	nil,                       // 19: isthmus.workload.v1.NameTable.AddressesEntry
-	nil,                       // 20: isthmus.workload.v1.TunnelReport.FailuresEntry
-	nil,                       // 21: isthmus.workload.v1.Question.LevelsEntry
+	(*Listening)(nil),         // 12: isthmus.workload.v1.Listening
+	(*TunnelReport)(nil),      // 13: isthmus.workload.v1.TunnelReport
+	(*LoadFailure)(nil),       // 14: isthmus.workload.v1.LoadFailure
+	(*Secrets)(nil),           // 15: isthmus.workload.v1.Secrets
+	(*PortHealth)(nil),        // 16: isthmus.workload.v1.PortHealth
+	(*HealthAck)(nil),         // 17: isthmus.workload.v1.HealthAck
+	(*Question)(nil),          // 18: isthmus.workload.v1.Question
+	(*Answer)(nil),            // 19: isthmus.workload.v1.Answer
+	nil,                       // 20: isthmus.workload.v1.NameTable.AddressesEntry
+	nil,                       // 21: isthmus.workload.v1.TunnelReport.FailuresEntry
+	nil,                       // 22: isthmus.workload.v1.Question.LevelsEntry
 }
 var file_api_workloadpb_workload_proto_depIdxs = []int32{
 	1,  // 0: isthmus.workload.v1.IssueRequest.purpose:type_name -> isthmus.workload.v1.IssueRequest.Purpose
 	6,  // 1: isthmus.workload.v1.IssueResponse.names:type_name -> isthmus.workload.v1.Names
-	19, // 2: isthmus.workload.v1.NameTable.addresses:type_name -> isthmus.workload.v1.NameTable.AddressesEntry
+	20, // 2: isthmus.workload.v1.NameTable.addresses:type_name -> isthmus.workload.v1.NameTable.AddressesEntry
 	8,  // 3: isthmus.workload.v1.NameTable.records:type_name -> isthmus.workload.v1.AddressRecord
 	9,  // 4: isthmus.workload.v1.NameTable.services:type_name -> isthmus.workload.v1.ServiceRecord
-	15, // 5: isthmus.workload.v1.HealthReport.ports:type_name -> isthmus.workload.v1.PortHealth
-	14, // 6: isthmus.workload.v1.HealthReport.secrets:type_name -> isthmus.workload.v1.Secrets
-	13, // 7: isthmus.workload.v1.HealthReport.load_failure:type_name -> isthmus.workload.v1.LoadFailure
-	12, // 8: isthmus.workload.v1.HealthReport.tunnels:type_name -> isthmus.workload.v1.TunnelReport
-	20, // 9: isthmus.workload.v1.TunnelReport.failures:type_name -> isthmus.workload.v1.TunnelReport.FailuresEntry
-	2,  // 10: isthmus.workload.v1.PortHealth.state:type_name -> isthmus.workload.v1.PortHealth.State
-	0,  // 11: isthmus.workload.v1.Question.subject:type_name -> isthmus.workload.v1.Subject
-	21, // 12: isthmus.workload.v1.Question.levels:type_name -> isthmus.workload.v1.Question.LevelsEntry
-	13, // [13:13] is the sub-list for method output_type
-	13, // [13:13] is the sub-list for method input_type
-	13, // [13:13] is the sub-list for extension type_name
-	13, // [13:13] is the sub-list for extension extendee
-	0,  // [0:13] is the sub-list for field type_name
+	16, // 5: isthmus.workload.v1.HealthReport.ports:type_name -> isthmus.workload.v1.PortHealth
+	15, // 6: isthmus.workload.v1.HealthReport.secrets:type_name -> isthmus.workload.v1.Secrets
+	14, // 7: isthmus.workload.v1.HealthReport.load_failure:type_name -> isthmus.workload.v1.LoadFailure
+	13, // 8: isthmus.workload.v1.HealthReport.tunnels:type_name -> isthmus.workload.v1.TunnelReport
+	12, // 9: isthmus.workload.v1.HealthReport.listening:type_name -> isthmus.workload.v1.Listening
+	21, // 10: isthmus.workload.v1.TunnelReport.failures:type_name -> isthmus.workload.v1.TunnelReport.FailuresEntry
+	2,  // 11: isthmus.workload.v1.PortHealth.state:type_name -> isthmus.workload.v1.PortHealth.State
+	0,  // 12: isthmus.workload.v1.Question.subject:type_name -> isthmus.workload.v1.Subject
+	22, // 13: isthmus.workload.v1.Question.levels:type_name -> isthmus.workload.v1.Question.LevelsEntry
+	14, // [14:14] is the sub-list for method output_type
+	14, // [14:14] is the sub-list for method input_type
+	14, // [14:14] is the sub-list for extension type_name
+	14, // [14:14] is the sub-list for extension extendee
+	0,  // [0:14] is the sub-list for field type_name
 }
 
 func init() { file_api_workloadpb_workload_proto_init() }
@@ -1740,7 +1809,7 @@ func file_api_workloadpb_workload_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_api_workloadpb_workload_proto_rawDesc), len(file_api_workloadpb_workload_proto_rawDesc)),
 			NumEnums:      3,
-			NumMessages:   19,
+			NumMessages:   20,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

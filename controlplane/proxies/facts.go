@@ -63,6 +63,10 @@ type Facts struct {
 	IPv6 bool
 	// SockDiagError is why the agent cannot use sock_diag(7). Agents up to release 0.6.0 never set it.
 	SockDiagError string
+	// PortsChecked is set if the agent has checked the application's ports. Agents up to release 0.8.0 never set it.
+	PortsChecked bool
+	// ClosedPorts and LoopbackPorts lack a listener on the workload's address. They are set only if the application is not probed.
+	ClosedPorts, LoopbackPorts []uint32
 }
 
 // LoadFailure is a DNS query or a connection that failed because a sidecar could not load its host.
@@ -91,6 +95,9 @@ func (s *Secrets) equal(o *Secrets) bool {
 func factsOf(r *workloadpb.HealthReport) Facts {
 	facts := Facts{Behind: r.GetBehind(), Ports: portsOf(r), Secrets: secretsOf(r.GetSecrets()), IPv6: r.GetIpv6()}
 	facts.SockDiagError = untrusted.Clip(r.GetSockDiagError(), maxNack)
+	if l := r.GetListening(); l != nil && len(l.GetClosed())+len(l.GetLoopbackOnly()) <= maxPorts {
+		facts.PortsChecked, facts.ClosedPorts, facts.LoopbackPorts = true, l.GetClosed(), l.GetLoopbackOnly()
+	}
 	if f := r.GetLoadFailure(); f != nil {
 		facts.LoadFailure = &LoadFailure{untrusted.Clip(f.GetTarget(), mesh.MaxObjectName), untrusted.Clip(f.GetReason(), maxNack), time.Unix(f.GetTimeUnix(), 0)}
 	}

@@ -95,6 +95,8 @@ type Monitor struct {
 	scanned  string // version of the clusters that apps are from
 	counted  map[uint16]usage
 	silences int // how often in a row Envoy did not answer in time
+	closed   closedPorts
+	sockets  *workloadpb.Listening // see HealthReport.listening
 }
 
 // New returns a Monitor that has not checked anything yet.
@@ -120,6 +122,12 @@ func (h *Monitor) Run(ctx context.Context) error {
 	}
 	timer := time.NewTimer(0)
 	defer timer.Stop()
+	var sockets <-chan time.Time
+	if h.cfg.Kind == mesh.Sidecar && !h.prober.asks() {
+		sockets = time.After(backoff.UntilBeat(listenEvery))
+	} else {
+		h.sockets = &workloadpb.Listening{}
+	}
 	defer h.prober.background.Wait()
 	why := errors.New("the proxy is starting")
 	for {
@@ -135,6 +143,9 @@ func (h *Monitor) Run(ctx context.Context) error {
 				pause *= besideKubelet
 			}
 			timer.Reset(backoff.UntilBeat(pause))
+		case <-sockets:
+			h.scan()
+			h.sockets, sockets = h.closed.read(h.apps, time.Now()), time.After(backoff.UntilBeat(listenEvery))
 		case <-draining:
 			draining, why = nil, errDraining // said once, at once
 		case <-rounds:
@@ -174,9 +185,7 @@ func (h *Monitor) look(ctx context.Context) error {
 			return err
 		}
 	}
-	if state := h.cfg.XDS.State(); state.Version(xds.ClusterType) != h.scanned {
-		h.apps, h.scanned = appsOf(state), state.Version(xds.ClusterType)
-	}
+	h.scan()
 	var numbers []uint16
 	for _, a := range h.apps {
 		numbers = append(numbers, a.address.Port())
@@ -184,6 +193,13 @@ func (h *Monitor) look(ctx context.Context) error {
 	h.ports.serve(numbers)
 	h.probe(ctx, limited)
 	return nil
+}
+
+// scan updates apps from Envoy's clusters.
+func (h *Monitor) scan() {
+	if state := h.cfg.XDS.State(); state.Version(xds.ClusterType) != h.scanned {
+		h.apps, h.scanned = appsOf(state), state.Version(xds.ClusterType)
+	}
 }
 
 // probe checks each port of the application.
@@ -230,6 +246,7 @@ func (h *Monitor) secrets() *workloadpb.Secrets {
 func (h *Monitor) compose(why error) *workloadpb.HealthReport {
 	report := &workloadpb.HealthReport{Behind: h.cfg.XDS.Behind(), Secrets: h.secrets(), Ipv6: h.cfg.IPv6 != nil && h.cfg.IPv6.Usable()}
 	report.MovedSlots, report.MovedBatch = h.cfg.XDS.MovedSlots()
+	report.Listening = h.sockets
 	if h.sockDiag != nil {
 		report.SockDiagError = h.sockDiag.Error()
 	}
