@@ -47,7 +47,7 @@ func Calls(w telemetry.Window) []health.Check {
 	var hosts []string
 	for key, n := range failed {
 		if n >= minUnanswered && 10*n >= all[key] {
-			hosts = append(hosts, string(key.host))
+			hosts = append(hosts, traffic.DisplayName(key.host))
 		}
 	}
 	if len(hosts) == 0 {

@@ -147,6 +147,17 @@ func (s side) connections() []*accesslogv3.AccessLog {
 	}
 }
 
+// blockedConnections counts closes by the original destination. An application can vary that freely, so these counters have
+// their own limit.
+func (s side) blockedConnections() []*accesslogv3.AccessLog {
+	tags := s.and(tag(traffic.TagFlags, "%RESPONSE_FLAGS%"), tag(traffic.TagAddress, "%DOWNSTREAM_LOCAL_ADDRESS%"))
+	config := &statsv3.Config{Counters: []*statsv3.Config_Counter{one(traffic.Closed, tags)}}
+	log := s.log(config, dataaccesslogv3.AccessLogType_TcpConnectionEnd)
+	config.StatsScope.SharingName, config.StatsScope.MaxCounters = s.scope+".blocked", u32(mostDenials)
+	log.ConfigType = &accesslogv3.AccessLog_TypedConfig{TypedConfig: pack(config)}
+	return []*accesslogv3.AccessLog{log, s.entries(mesh.TCP, customTag(xdsname.CloseTag, "%DOWNSTREAM_LOCAL_CLOSE_REASON%"))}
+}
+
 // chainLogs are the access logs of a TCP chain that is named after its content.
 type chainLogs struct {
 	served []*accesslogv3.AccessLog

@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"isthmus.dev/isthmus/mesh"
+	"isthmus.dev/isthmus/mesh/traffic"
 	"isthmus.dev/isthmus/xds/xdsname"
 )
 
@@ -15,9 +16,9 @@ const (
 	OutboundListener = xdsname.OutboundListener // every redirected connection begins here
 	inboundListener  = mesh.InboundListener
 	gatewayListener  = xdsname.GatewayListener
-	Passthrough      = "PassthroughCluster" // the original destination, outside of the mesh
-	BlackHole        = xdsname.BlackHole    // nobody
-	Dialled          = "dialled"            // the original destination, by mTLS
+	Passthrough      = traffic.Passthrough // the original destination, outside of the mesh
+	BlackHole        = xdsname.BlackHole   // nobody
+	Dialled          = "dialled"           // the original destination, by mTLS
 	federation       = "federation"
 )
 

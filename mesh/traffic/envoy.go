@@ -126,6 +126,10 @@ func Read(self Party, name string, tags map[string]string) (Series, Measure, err
 		peer, _ = ParseParty(tags[TagPeer])
 		peer.Principal = principal(tags[TagPrincipal])
 		s.Source, s.Destination, s.Route = self, peer, RuleOf(tags[TagRoute])
+		s.readBlocked(tags[TagAddress])
+		if s.Flags == "" && strings.Contains(tags[TagRoute], Unavailable) {
+			s.Flags = "NC" // as if the route named its missing Envoy cluster, instead of responding with the reason
+		}
 	case DestinationScope:
 		s.Reporter = Destination
 		asked, err := parseAsked(tags[TagService])

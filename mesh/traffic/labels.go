@@ -81,7 +81,7 @@ func (s *Series) AppendLabels(out []Label) []Label {
 	add("reporter", s.Reporter.String())
 	add("request_protocol", string(s.Protocol))
 	if s.Backend != "" {
-		add("requested_service", string(cmp.Or(s.Service, unknown)))
+		add("requested_service", DisplayName(cmp.Or(s.Service, unknown)))
 	}
 	if s.Protocol.IsHTTP() && !denied {
 		add("response_code", strconv.Itoa(int(s.Code)))

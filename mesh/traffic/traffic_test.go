@@ -63,7 +63,7 @@ func TestRead(t *testing.T) {
 		{
 			why: "a rule took the request, and its destination is gone", name: "traffic.source.requests", measure: Requests,
 			tags: map[string]string{TagService: "http/web", TagPeer: "-", TagCode: "503", TagRoute: "shop/web[1]" + Unavailable + "there is no subset v3)"},
-			want: Series{Source: web, Service: "web", Protocol: mesh.HTTP, Code: 503, Route: "shop/web[1]"},
+			want: Series{Source: web, Service: "web", Protocol: mesh.HTTP, Code: 503, Flags: "NC", Route: "shop/web[1]"},
 		},
 		{
 			why: "no rule did", name: "traffic.source.requests", measure: Requests, tags: map[string]string{TagService: "http/web", TagCode: "200", TagRoute: NoRule},

@@ -42,6 +42,8 @@ type Collector struct {
 
 	mu     sync.Mutex // guards all below
 	totals *metrics.Totals
+	// blocked are the addresses by which blocked connections are counted.
+	blocked metrics.Blocked
 	// overrides are what is left out of what anybody hears.
 	overrides metrics.Overrides
 	queue     metrics.Queue
@@ -58,6 +60,7 @@ type Collector struct {
 // NewCollector makes a collector that has counted nothing. Party is what the proxy's own workload is called now.
 func NewCollector(party func() traffic.Party, log *slog.Logger) *Collector {
 	c := &Collector{party: party, log: log, totals: metrics.NewTotals(), refusals: rate.Sometimes{Interval: time.Minute}, away: time.Now()}
+	c.blocked = metrics.Blocked{}
 	rand.Read(c.id[:]) // never fails (crypto/rand)
 	return c
 }
@@ -68,6 +71,7 @@ func (c *Collector) Export(_ context.Context, r *collectorpb.ExportMetricsServic
 	moved, refused, why := metrics.Read(c.party(), r.GetResourceMetrics())
 	moved = append(moved, denied...)
 	c.mu.Lock()
+	c.blocked.Limit(time.Now(), moved)
 	moved = c.totals.WithoutHandshakes(moved)
 	c.totals.Add(time.Now(), moved)
 	c.queue.Add(time.Now(), c.overrides.Told(moved))

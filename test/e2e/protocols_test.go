@@ -327,6 +327,12 @@ func reachesRange(t *testing.T, from clientPod, pod string) {
 	from.demo.apply(t, "west", istio("Sidecar", "client",
 		"{workloadSelector: {labels: {app: "+clientPodName+"}}, outboundTrafficPolicy: {mode: REGISTRY_ONLY}}"))
 	eventually(t, protocolWait, func() string { return blocked(listed) })
+	eventually(t, protocolWait, func() string {
+		if out := from.demo.isthmus(t, "west", "edges"); !strings.Contains(out, fmt.Sprintf("%s:%d", pod, listed)) {
+			return "edges lacks the blocked address:\n" + out
+		}
+		return ""
+	})
 
 	cidr := netip.PrefixFrom(netip.MustParseAddr(pod), 28).Masked()
 	from.demo.apply(t, "west", istio("ServiceEntry", "range", fmt.Sprintf(

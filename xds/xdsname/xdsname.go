@@ -4,6 +4,8 @@ package xdsname
 
 import (
 	"strings"
+
+	"isthmus.dev/isthmus/mesh/traffic"
 )
 
 // Listeners.
@@ -23,7 +25,7 @@ const (
 // Envoy clusters.
 const (
 	// BlackHole has no endpoints.
-	BlackHole = "BlackHoleCluster"
+	BlackHole = traffic.BlackHole
 	// OutboundPrefix precedes PORT|SUBSET|HOST.
 	OutboundPrefix = "outbound|"
 	// InboundPrefix precedes a port of the application.

@@ -70,7 +70,7 @@ func ServiceOf(host mesh.Host) Service {
 	if name, _, ok := mesh.ParseHost(host); ok {
 		return Service(name)
 	}
-	return Service{Name: string(host)}
+	return Service{Name: traffic.DisplayName(host)}
 }
 
 func (s Service) compare(o Service) int {
