@@ -35,3 +35,13 @@ func TestOnlyVirtualIPsHaveTwoForms(t *testing.T) {
 		}
 	}
 }
+
+func TestMappedAddressesAreTheHostsOwn(t *testing.T) {
+	for address, want := range map[string]bool{
+		"::ffff:192.0.2.1": true, "::ffff:169.254.169.254": true, "::6": true, "127.0.0.2": true, "192.0.2.1": false, "2001:db8::1": false,
+	} {
+		if got := IsOwn(netip.MustParseAddr(address)); got != want {
+			t.Errorf("IsOwn(%s) = %t, want %t", address, got, want)
+		}
+	}
+}
