@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"isthmus.dev/isthmus/api/adminpb"
+	"isthmus.dev/isthmus/mesh"
 	"isthmus.dev/isthmus/mesh/health"
 )
 
@@ -74,6 +75,17 @@ func ServicesOf(list *adminpb.ListServicesResponse, calls *adminpb.StatResponse)
 	out := Services{Items: []Service{}}
 	for _, s := range list.GetServices() {
 		out.Items = append(out.Items, serviceOf(s, called[serviceKey{s.GetNamespace(), s.GetName()}]))
+	}
+	for _, s := range list.GetServices() {
+		delete(called, serviceKey{s.GetNamespace(), s.GetName()})
+	}
+	// Problems and dependencies link to services that only their traffic shows, such as another cluster's unexported ones.
+	for k, stats := range called {
+		host := mesh.ServiceName{Namespace: k.namespace, Name: k.name}.LocalHost()
+		inUse := func(s *adminpb.Stat) bool { return s.GetCalls().GetNumber() > 0 || s.GetDenials() != nil }
+		if k.namespace != "" && slices.ContainsFunc(stats, inUse) {
+			out.Items = append(out.Items, serviceOf(&adminpb.Service{Namespace: k.namespace, Name: k.name, Host: string(host)}, stats))
+		}
 	}
 	slices.SortFunc(out.Items, func(a, b Service) int {
 		return cmp.Or(cmp.Compare(a.Namespace, b.Namespace), cmp.Compare(a.Name, b.Name), cmp.Compare(a.Host, b.Host))

@@ -18,6 +18,7 @@ import { Shares } from './shares'
 export function ServicePage({ data }: { data: Detail }) {
   const s = withMemberStates(data)
   const l = language.value
+  const registered = s.namespace !== '' && s.ports.length > 0 // otherwise only its traffic is known here
   const tcp = s.callers.length > 0 ? s.callers.every((c) => isTCP(c)) : isTCP(s, s.ports)
   const places: Shown<Place>[] = [
     { key: 'cluster', title: t('cluster'), value: (p) => p.cluster },
@@ -53,8 +54,8 @@ export function ServicePage({ data }: { data: Detail }) {
       <p class="facts">
         <Link to={{ page: 'services' }}>← {t('back')}</Link>
         <Chip health={s.health} /> <code>{s.host}</code> <span>{s.ports.join(', ')}</span> {s.exported && <span>{t('exported')}</span>}
-        {s.namespace && <Link to={{ page: 'access', namespace: s.namespace, name: s.name }}>{t('access')}</Link>}
-        <Link to={{ page: 'map', query: { service: s.namespace + '/' + s.name } }}>{t('map')}</Link> <Link to={{ page: 'explain', query: { host: s.host } }}>{t('explain')}</Link> <Link to={{ page: 'events', query: { q: s.name } }}>{t('events')}</Link>
+        {registered && <Link to={{ page: 'access', namespace: s.namespace, name: s.name }}>{t('access')}</Link>}
+        <Link to={{ page: 'map', query: { service: s.namespace + '/' + s.name } }}>{t('map')}</Link> {(registered || !s.namespace) && <Link to={{ page: 'explain', query: { host: s.host } }}>{t('explain')}</Link>} <Link to={{ page: 'events', query: { q: s.name } }}>{t('events')}</Link>
       </p>
       <DeepestFailures of={s.dependencies} />
       <FailureTable of={s} />
@@ -64,7 +65,7 @@ export function ServicePage({ data }: { data: Detail }) {
       {!lacksCluster && clusters}
       <DependencyTable of={s} />
       {s.namespace && <ServiceChanges namespace={s.namespace} name={s.name} />}
-      {s.namespace && <Shares namespace={s.namespace} name={s.name} />}
+      {registered && <Shares namespace={s.namespace} name={s.name} />}
       <h2>{t('callers')}</h2>
       <Table name="callers" rows={s.callers} columns={callers.filter((c) => !tcp || !['attempts', 'received', 'lost'].includes(c.key))} id={(c) => JSON.stringify([c.cluster, c.namespace, c.workload, c.to, c.server, c.protocol, c.principal])} order="caller" empty={<p class="quiet">{t('callsNone')}</p>} />
       <Command text={sh`isthmus edges ${s.name} -n ${s.namespace}`} />
