@@ -63,6 +63,18 @@ type Problem struct {
 	Services []ProblemService `json:"services"`
 	Requests uint64           `json:"requests"`
 	Errors   uint64           `json:"errors"`
+	// Failovers are the services that a lost cluster exports, those with errors first.
+	Failovers []Failover `json:"failovers"`
+}
+
+// Failover is an [adminpb.Failover] in JSON.
+type Failover struct {
+	Namespace   string   `json:"namespace"`
+	Name        string   `json:"name"`
+	Clusters    []string `json:"clusters"`
+	Requests    uint64   `json:"requests"`
+	Errors      uint64   `json:"errors"`
+	NoEndpoints bool     `json:"noEndpoints"`
 }
 
 // ProblemService is a destination. An external host has no namespace.
@@ -113,6 +125,12 @@ func itemOf(p *adminpb.Problem) Problem {
 	item := Problem{
 		ID: p.GetId(), Kind: kind, Severity: p.GetSeverity(), Summary: p.GetSummary(), Clients: append([]string{}, p.GetClients()...),
 		Cause: p.GetCause(), Next: p.GetNext(), Hint: p.GetHint(), Services: []ProblemService{}, Requests: p.GetRequests(), Errors: p.GetErrors(),
+	}
+	item.Failovers = []Failover{}
+	for _, f := range p.GetFailovers() {
+		item.Failovers = append(item.Failovers, Failover{
+			f.GetNamespace(), f.GetName(), append([]string{}, f.GetClusters()...), f.GetRequests(), f.GetErrors(), f.GetNoEndpoints(),
+		})
 	}
 	if kind == "cluster" {
 		item.Cluster = subject

@@ -3912,20 +3912,22 @@ func (x *ProblemList) GetStale() bool {
 
 // Problem is one cause of trouble, with everything that it affects.
 type Problem struct {
-	state       protoimpl.MessageState `protogen:"open.v1"`
-	Id          string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`             // KIND/SUBJECT; the kinds are calls, denials, endpoints, cluster, gateway and check
-	Severity    string                 `protobuf:"bytes,2,opt,name=severity,proto3" json:"severity,omitempty"` // critical, warning, advice
-	Summary     string                 `protobuf:"bytes,3,opt,name=summary,proto3" json:"summary,omitempty"`
-	Cause       string                 `protobuf:"bytes,4,opt,name=cause,proto3" json:"cause,omitempty"`
-	Next        string                 `protobuf:"bytes,5,opt,name=next,proto3" json:"next,omitempty"` // a command
-	Hint        string                 `protobuf:"bytes,6,opt,name=hint,proto3" json:"hint,omitempty"`
-	SinceUnixMs int64                  `protobuf:"varint,7,opt,name=since_unix_ms,json=sinceUnixMs,proto3" json:"since_unix_ms,omitempty"` // it began no later; 0: unknown
-	Clients     []string               `protobuf:"bytes,8,rep,name=clients,proto3" json:"clients,omitempty"`                               // the most affected ones, as "NAMESPACE/WORKLOAD in CLUSTER" or "clients in CLUSTER"
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// KIND/SUBJECT; the kinds are calls, denials, endpoints, cluster, gateway and check. A subject's further problems end in "#N".
+	Id          string   `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
+	Severity    string   `protobuf:"bytes,2,opt,name=severity,proto3" json:"severity,omitempty"` // critical, warning, advice
+	Summary     string   `protobuf:"bytes,3,opt,name=summary,proto3" json:"summary,omitempty"`
+	Cause       string   `protobuf:"bytes,4,opt,name=cause,proto3" json:"cause,omitempty"`
+	Next        string   `protobuf:"bytes,5,opt,name=next,proto3" json:"next,omitempty"` // a command
+	Hint        string   `protobuf:"bytes,6,opt,name=hint,proto3" json:"hint,omitempty"`
+	SinceUnixMs int64    `protobuf:"varint,7,opt,name=since_unix_ms,json=sinceUnixMs,proto3" json:"since_unix_ms,omitempty"` // it began no later; 0: unknown
+	Clients     []string `protobuf:"bytes,8,rep,name=clients,proto3" json:"clients,omitempty"`                               // the most affected ones, as "NAMESPACE/WORKLOAD in CLUSTER" or "clients in CLUSTER"
 	// The affected destinations: NAMESPACE/NAME, or an external host. Except for a cluster, the first is the cause of the others.
 	Services []string `protobuf:"bytes,9,rep,name=services,proto3" json:"services,omitempty"`
 	// The calls of the last minute, and those of them that failed or were denied.
-	Requests      uint64 `protobuf:"varint,10,opt,name=requests,proto3" json:"requests,omitempty"`
-	Errors        uint64 `protobuf:"varint,11,opt,name=errors,proto3" json:"errors,omitempty"`
+	Requests      uint64      `protobuf:"varint,10,opt,name=requests,proto3" json:"requests,omitempty"`
+	Errors        uint64      `protobuf:"varint,11,opt,name=errors,proto3" json:"errors,omitempty"`
+	Failovers     []*Failover `protobuf:"bytes,12,rep,name=failovers,proto3" json:"failovers,omitempty"` // of a lost cluster, those with errors first
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -4037,6 +4039,99 @@ func (x *Problem) GetErrors() uint64 {
 	return 0
 }
 
+func (x *Problem) GetFailovers() []*Failover {
+	if x != nil {
+		return x.Failovers
+	}
+	return nil
+}
+
+// Failover is what became of a service that lost one of its clusters.
+type Failover struct {
+	state     protoimpl.MessageState `protogen:"open.v1"`
+	Namespace string                 `protobuf:"bytes,1,opt,name=namespace,proto3" json:"namespace,omitempty"`
+	Name      string                 `protobuf:"bytes,2,opt,name=name,proto3" json:"name,omitempty"`         // an external host has no namespace
+	Clusters  []string               `protobuf:"bytes,3,rep,name=clusters,proto3" json:"clusters,omitempty"` // the others that served it in the last minute
+	// The calls of the last minute, and those of them that failed because of the loss.
+	Requests      uint64 `protobuf:"varint,4,opt,name=requests,proto3" json:"requests,omitempty"`
+	Errors        uint64 `protobuf:"varint,5,opt,name=errors,proto3" json:"errors,omitempty"`
+	NoEndpoints   bool   `protobuf:"varint,6,opt,name=no_endpoints,json=noEndpoints,proto3" json:"no_endpoints,omitempty"` // it has no ready endpoint in any cluster
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Failover) Reset() {
+	*x = Failover{}
+	mi := &file_api_adminpb_admin_proto_msgTypes[57]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Failover) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Failover) ProtoMessage() {}
+
+func (x *Failover) ProtoReflect() protoreflect.Message {
+	mi := &file_api_adminpb_admin_proto_msgTypes[57]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Failover.ProtoReflect.Descriptor instead.
+func (*Failover) Descriptor() ([]byte, []int) {
+	return file_api_adminpb_admin_proto_rawDescGZIP(), []int{57}
+}
+
+func (x *Failover) GetNamespace() string {
+	if x != nil {
+		return x.Namespace
+	}
+	return ""
+}
+
+func (x *Failover) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
+func (x *Failover) GetClusters() []string {
+	if x != nil {
+		return x.Clusters
+	}
+	return nil
+}
+
+func (x *Failover) GetRequests() uint64 {
+	if x != nil {
+		return x.Requests
+	}
+	return 0
+}
+
+func (x *Failover) GetErrors() uint64 {
+	if x != nil {
+		return x.Errors
+	}
+	return 0
+}
+
+func (x *Failover) GetNoEndpoints() bool {
+	if x != nil {
+		return x.NoEndpoints
+	}
+	return false
+}
+
 type Check struct {
 	state   protoimpl.MessageState `protogen:"open.v1"`
 	Id      string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
@@ -4053,7 +4148,7 @@ type Check struct {
 
 func (x *Check) Reset() {
 	*x = Check{}
-	mi := &file_api_adminpb_admin_proto_msgTypes[57]
+	mi := &file_api_adminpb_admin_proto_msgTypes[58]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4065,7 +4160,7 @@ func (x *Check) String() string {
 func (*Check) ProtoMessage() {}
 
 func (x *Check) ProtoReflect() protoreflect.Message {
-	mi := &file_api_adminpb_admin_proto_msgTypes[57]
+	mi := &file_api_adminpb_admin_proto_msgTypes[58]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4078,7 +4173,7 @@ func (x *Check) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Check.ProtoReflect.Descriptor instead.
 func (*Check) Descriptor() ([]byte, []int) {
-	return file_api_adminpb_admin_proto_rawDescGZIP(), []int{57}
+	return file_api_adminpb_admin_proto_rawDescGZIP(), []int{58}
 }
 
 func (x *Check) GetId() string {
@@ -4145,7 +4240,7 @@ type RegisterWorkloadRequest struct {
 
 func (x *RegisterWorkloadRequest) Reset() {
 	*x = RegisterWorkloadRequest{}
-	mi := &file_api_adminpb_admin_proto_msgTypes[58]
+	mi := &file_api_adminpb_admin_proto_msgTypes[59]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4157,7 +4252,7 @@ func (x *RegisterWorkloadRequest) String() string {
 func (*RegisterWorkloadRequest) ProtoMessage() {}
 
 func (x *RegisterWorkloadRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_adminpb_admin_proto_msgTypes[58]
+	mi := &file_api_adminpb_admin_proto_msgTypes[59]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4170,7 +4265,7 @@ func (x *RegisterWorkloadRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RegisterWorkloadRequest.ProtoReflect.Descriptor instead.
 func (*RegisterWorkloadRequest) Descriptor() ([]byte, []int) {
-	return file_api_adminpb_admin_proto_rawDescGZIP(), []int{58}
+	return file_api_adminpb_admin_proto_rawDescGZIP(), []int{59}
 }
 
 func (x *RegisterWorkloadRequest) GetKind() string {
@@ -4261,7 +4356,7 @@ type WorkloadPort struct {
 
 func (x *WorkloadPort) Reset() {
 	*x = WorkloadPort{}
-	mi := &file_api_adminpb_admin_proto_msgTypes[59]
+	mi := &file_api_adminpb_admin_proto_msgTypes[60]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4273,7 +4368,7 @@ func (x *WorkloadPort) String() string {
 func (*WorkloadPort) ProtoMessage() {}
 
 func (x *WorkloadPort) ProtoReflect() protoreflect.Message {
-	mi := &file_api_adminpb_admin_proto_msgTypes[59]
+	mi := &file_api_adminpb_admin_proto_msgTypes[60]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4286,7 +4381,7 @@ func (x *WorkloadPort) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WorkloadPort.ProtoReflect.Descriptor instead.
 func (*WorkloadPort) Descriptor() ([]byte, []int) {
-	return file_api_adminpb_admin_proto_rawDescGZIP(), []int{59}
+	return file_api_adminpb_admin_proto_rawDescGZIP(), []int{60}
 }
 
 func (x *WorkloadPort) GetName() string {
@@ -4323,7 +4418,7 @@ type RegisterWorkloadResponse struct {
 
 func (x *RegisterWorkloadResponse) Reset() {
 	*x = RegisterWorkloadResponse{}
-	mi := &file_api_adminpb_admin_proto_msgTypes[60]
+	mi := &file_api_adminpb_admin_proto_msgTypes[61]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4335,7 +4430,7 @@ func (x *RegisterWorkloadResponse) String() string {
 func (*RegisterWorkloadResponse) ProtoMessage() {}
 
 func (x *RegisterWorkloadResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_adminpb_admin_proto_msgTypes[60]
+	mi := &file_api_adminpb_admin_proto_msgTypes[61]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4348,7 +4443,7 @@ func (x *RegisterWorkloadResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RegisterWorkloadResponse.ProtoReflect.Descriptor instead.
 func (*RegisterWorkloadResponse) Descriptor() ([]byte, []int) {
-	return file_api_adminpb_admin_proto_rawDescGZIP(), []int{60}
+	return file_api_adminpb_admin_proto_rawDescGZIP(), []int{61}
 }
 
 func (x *RegisterWorkloadResponse) GetToken() []byte {
@@ -4382,7 +4477,7 @@ type DeregisterWorkloadRequest struct {
 
 func (x *DeregisterWorkloadRequest) Reset() {
 	*x = DeregisterWorkloadRequest{}
-	mi := &file_api_adminpb_admin_proto_msgTypes[61]
+	mi := &file_api_adminpb_admin_proto_msgTypes[62]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4394,7 +4489,7 @@ func (x *DeregisterWorkloadRequest) String() string {
 func (*DeregisterWorkloadRequest) ProtoMessage() {}
 
 func (x *DeregisterWorkloadRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_adminpb_admin_proto_msgTypes[61]
+	mi := &file_api_adminpb_admin_proto_msgTypes[62]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4407,7 +4502,7 @@ func (x *DeregisterWorkloadRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeregisterWorkloadRequest.ProtoReflect.Descriptor instead.
 func (*DeregisterWorkloadRequest) Descriptor() ([]byte, []int) {
-	return file_api_adminpb_admin_proto_rawDescGZIP(), []int{61}
+	return file_api_adminpb_admin_proto_rawDescGZIP(), []int{62}
 }
 
 func (x *DeregisterWorkloadRequest) GetNamespace() string {
@@ -4434,7 +4529,7 @@ type DeregisterWorkloadResponse struct {
 
 func (x *DeregisterWorkloadResponse) Reset() {
 	*x = DeregisterWorkloadResponse{}
-	mi := &file_api_adminpb_admin_proto_msgTypes[62]
+	mi := &file_api_adminpb_admin_proto_msgTypes[63]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4446,7 +4541,7 @@ func (x *DeregisterWorkloadResponse) String() string {
 func (*DeregisterWorkloadResponse) ProtoMessage() {}
 
 func (x *DeregisterWorkloadResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_adminpb_admin_proto_msgTypes[62]
+	mi := &file_api_adminpb_admin_proto_msgTypes[63]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4459,7 +4554,7 @@ func (x *DeregisterWorkloadResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeregisterWorkloadResponse.ProtoReflect.Descriptor instead.
 func (*DeregisterWorkloadResponse) Descriptor() ([]byte, []int) {
-	return file_api_adminpb_admin_proto_rawDescGZIP(), []int{62}
+	return file_api_adminpb_admin_proto_rawDescGZIP(), []int{63}
 }
 
 func (x *DeregisterWorkloadResponse) GetWrites() []*Write {
@@ -4491,7 +4586,7 @@ type ExplainRequest struct {
 
 func (x *ExplainRequest) Reset() {
 	*x = ExplainRequest{}
-	mi := &file_api_adminpb_admin_proto_msgTypes[63]
+	mi := &file_api_adminpb_admin_proto_msgTypes[64]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4503,7 +4598,7 @@ func (x *ExplainRequest) String() string {
 func (*ExplainRequest) ProtoMessage() {}
 
 func (x *ExplainRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_adminpb_admin_proto_msgTypes[63]
+	mi := &file_api_adminpb_admin_proto_msgTypes[64]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4516,7 +4611,7 @@ func (x *ExplainRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExplainRequest.ProtoReflect.Descriptor instead.
 func (*ExplainRequest) Descriptor() ([]byte, []int) {
-	return file_api_adminpb_admin_proto_rawDescGZIP(), []int{63}
+	return file_api_adminpb_admin_proto_rawDescGZIP(), []int{64}
 }
 
 func (x *ExplainRequest) GetFrom() string {
@@ -4606,7 +4701,7 @@ type ExplainHeader struct {
 
 func (x *ExplainHeader) Reset() {
 	*x = ExplainHeader{}
-	mi := &file_api_adminpb_admin_proto_msgTypes[64]
+	mi := &file_api_adminpb_admin_proto_msgTypes[65]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4618,7 +4713,7 @@ func (x *ExplainHeader) String() string {
 func (*ExplainHeader) ProtoMessage() {}
 
 func (x *ExplainHeader) ProtoReflect() protoreflect.Message {
-	mi := &file_api_adminpb_admin_proto_msgTypes[64]
+	mi := &file_api_adminpb_admin_proto_msgTypes[65]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4631,7 +4726,7 @@ func (x *ExplainHeader) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExplainHeader.ProtoReflect.Descriptor instead.
 func (*ExplainHeader) Descriptor() ([]byte, []int) {
-	return file_api_adminpb_admin_proto_rawDescGZIP(), []int{64}
+	return file_api_adminpb_admin_proto_rawDescGZIP(), []int{65}
 }
 
 func (x *ExplainHeader) GetName() string {
@@ -4658,7 +4753,7 @@ type ExplainChange struct {
 
 func (x *ExplainChange) Reset() {
 	*x = ExplainChange{}
-	mi := &file_api_adminpb_admin_proto_msgTypes[65]
+	mi := &file_api_adminpb_admin_proto_msgTypes[66]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4670,7 +4765,7 @@ func (x *ExplainChange) String() string {
 func (*ExplainChange) ProtoMessage() {}
 
 func (x *ExplainChange) ProtoReflect() protoreflect.Message {
-	mi := &file_api_adminpb_admin_proto_msgTypes[65]
+	mi := &file_api_adminpb_admin_proto_msgTypes[66]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4683,7 +4778,7 @@ func (x *ExplainChange) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExplainChange.ProtoReflect.Descriptor instead.
 func (*ExplainChange) Descriptor() ([]byte, []int) {
-	return file_api_adminpb_admin_proto_rawDescGZIP(), []int{65}
+	return file_api_adminpb_admin_proto_rawDescGZIP(), []int{66}
 }
 
 func (x *ExplainChange) GetText() string {
@@ -4716,7 +4811,7 @@ type ExplainResponse struct {
 
 func (x *ExplainResponse) Reset() {
 	*x = ExplainResponse{}
-	mi := &file_api_adminpb_admin_proto_msgTypes[66]
+	mi := &file_api_adminpb_admin_proto_msgTypes[67]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4728,7 +4823,7 @@ func (x *ExplainResponse) String() string {
 func (*ExplainResponse) ProtoMessage() {}
 
 func (x *ExplainResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_adminpb_admin_proto_msgTypes[66]
+	mi := &file_api_adminpb_admin_proto_msgTypes[67]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4741,7 +4836,7 @@ func (x *ExplainResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExplainResponse.ProtoReflect.Descriptor instead.
 func (*ExplainResponse) Descriptor() ([]byte, []int) {
-	return file_api_adminpb_admin_proto_rawDescGZIP(), []int{66}
+	return file_api_adminpb_admin_proto_rawDescGZIP(), []int{67}
 }
 
 func (x *ExplainResponse) GetFrom() string {
@@ -4817,7 +4912,7 @@ type ExplainStep struct {
 
 func (x *ExplainStep) Reset() {
 	*x = ExplainStep{}
-	mi := &file_api_adminpb_admin_proto_msgTypes[67]
+	mi := &file_api_adminpb_admin_proto_msgTypes[68]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4829,7 +4924,7 @@ func (x *ExplainStep) String() string {
 func (*ExplainStep) ProtoMessage() {}
 
 func (x *ExplainStep) ProtoReflect() protoreflect.Message {
-	mi := &file_api_adminpb_admin_proto_msgTypes[67]
+	mi := &file_api_adminpb_admin_proto_msgTypes[68]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4842,7 +4937,7 @@ func (x *ExplainStep) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExplainStep.ProtoReflect.Descriptor instead.
 func (*ExplainStep) Descriptor() ([]byte, []int) {
-	return file_api_adminpb_admin_proto_rawDescGZIP(), []int{67}
+	return file_api_adminpb_admin_proto_rawDescGZIP(), []int{68}
 }
 
 func (x *ExplainStep) GetStep() string {
@@ -4911,7 +5006,7 @@ type ExplainRejected struct {
 
 func (x *ExplainRejected) Reset() {
 	*x = ExplainRejected{}
-	mi := &file_api_adminpb_admin_proto_msgTypes[68]
+	mi := &file_api_adminpb_admin_proto_msgTypes[69]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4923,7 +5018,7 @@ func (x *ExplainRejected) String() string {
 func (*ExplainRejected) ProtoMessage() {}
 
 func (x *ExplainRejected) ProtoReflect() protoreflect.Message {
-	mi := &file_api_adminpb_admin_proto_msgTypes[68]
+	mi := &file_api_adminpb_admin_proto_msgTypes[69]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4936,7 +5031,7 @@ func (x *ExplainRejected) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExplainRejected.ProtoReflect.Descriptor instead.
 func (*ExplainRejected) Descriptor() ([]byte, []int) {
-	return file_api_adminpb_admin_proto_rawDescGZIP(), []int{68}
+	return file_api_adminpb_admin_proto_rawDescGZIP(), []int{69}
 }
 
 func (x *ExplainRejected) GetObject() string {
@@ -4972,7 +5067,7 @@ type ExplainShare struct {
 
 func (x *ExplainShare) Reset() {
 	*x = ExplainShare{}
-	mi := &file_api_adminpb_admin_proto_msgTypes[69]
+	mi := &file_api_adminpb_admin_proto_msgTypes[70]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4984,7 +5079,7 @@ func (x *ExplainShare) String() string {
 func (*ExplainShare) ProtoMessage() {}
 
 func (x *ExplainShare) ProtoReflect() protoreflect.Message {
-	mi := &file_api_adminpb_admin_proto_msgTypes[69]
+	mi := &file_api_adminpb_admin_proto_msgTypes[70]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4997,7 +5092,7 @@ func (x *ExplainShare) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExplainShare.ProtoReflect.Descriptor instead.
 func (*ExplainShare) Descriptor() ([]byte, []int) {
-	return file_api_adminpb_admin_proto_rawDescGZIP(), []int{69}
+	return file_api_adminpb_admin_proto_rawDescGZIP(), []int{70}
 }
 
 func (x *ExplainShare) GetCluster() string {
@@ -5070,7 +5165,7 @@ type ExplainEndpoint struct {
 
 func (x *ExplainEndpoint) Reset() {
 	*x = ExplainEndpoint{}
-	mi := &file_api_adminpb_admin_proto_msgTypes[70]
+	mi := &file_api_adminpb_admin_proto_msgTypes[71]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5082,7 +5177,7 @@ func (x *ExplainEndpoint) String() string {
 func (*ExplainEndpoint) ProtoMessage() {}
 
 func (x *ExplainEndpoint) ProtoReflect() protoreflect.Message {
-	mi := &file_api_adminpb_admin_proto_msgTypes[70]
+	mi := &file_api_adminpb_admin_proto_msgTypes[71]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5095,7 +5190,7 @@ func (x *ExplainEndpoint) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExplainEndpoint.ProtoReflect.Descriptor instead.
 func (*ExplainEndpoint) Descriptor() ([]byte, []int) {
-	return file_api_adminpb_admin_proto_rawDescGZIP(), []int{70}
+	return file_api_adminpb_admin_proto_rawDescGZIP(), []int{71}
 }
 
 func (x *ExplainEndpoint) GetName() string {
@@ -5160,7 +5255,7 @@ type AuthorizeRequest struct {
 
 func (x *AuthorizeRequest) Reset() {
 	*x = AuthorizeRequest{}
-	mi := &file_api_adminpb_admin_proto_msgTypes[71]
+	mi := &file_api_adminpb_admin_proto_msgTypes[72]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5172,7 +5267,7 @@ func (x *AuthorizeRequest) String() string {
 func (*AuthorizeRequest) ProtoMessage() {}
 
 func (x *AuthorizeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_adminpb_admin_proto_msgTypes[71]
+	mi := &file_api_adminpb_admin_proto_msgTypes[72]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5185,7 +5280,7 @@ func (x *AuthorizeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AuthorizeRequest.ProtoReflect.Descriptor instead.
 func (*AuthorizeRequest) Descriptor() ([]byte, []int) {
-	return file_api_adminpb_admin_proto_rawDescGZIP(), []int{71}
+	return file_api_adminpb_admin_proto_rawDescGZIP(), []int{72}
 }
 
 func (x *AuthorizeRequest) GetNamespace() string {
@@ -5290,7 +5385,7 @@ type AuthorizeResponse struct {
 
 func (x *AuthorizeResponse) Reset() {
 	*x = AuthorizeResponse{}
-	mi := &file_api_adminpb_admin_proto_msgTypes[72]
+	mi := &file_api_adminpb_admin_proto_msgTypes[73]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5302,7 +5397,7 @@ func (x *AuthorizeResponse) String() string {
 func (*AuthorizeResponse) ProtoMessage() {}
 
 func (x *AuthorizeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_adminpb_admin_proto_msgTypes[72]
+	mi := &file_api_adminpb_admin_proto_msgTypes[73]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5315,7 +5410,7 @@ func (x *AuthorizeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AuthorizeResponse.ProtoReflect.Descriptor instead.
 func (*AuthorizeResponse) Descriptor() ([]byte, []int) {
-	return file_api_adminpb_admin_proto_rawDescGZIP(), []int{72}
+	return file_api_adminpb_admin_proto_rawDescGZIP(), []int{73}
 }
 
 func (x *AuthorizeResponse) GetAllowed() bool {
@@ -5399,7 +5494,7 @@ type AuditRequest struct {
 
 func (x *AuditRequest) Reset() {
 	*x = AuditRequest{}
-	mi := &file_api_adminpb_admin_proto_msgTypes[73]
+	mi := &file_api_adminpb_admin_proto_msgTypes[74]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5411,7 +5506,7 @@ func (x *AuditRequest) String() string {
 func (*AuditRequest) ProtoMessage() {}
 
 func (x *AuditRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_adminpb_admin_proto_msgTypes[73]
+	mi := &file_api_adminpb_admin_proto_msgTypes[74]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5424,7 +5519,7 @@ func (x *AuditRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AuditRequest.ProtoReflect.Descriptor instead.
 func (*AuditRequest) Descriptor() ([]byte, []int) {
-	return file_api_adminpb_admin_proto_rawDescGZIP(), []int{73}
+	return file_api_adminpb_admin_proto_rawDescGZIP(), []int{74}
 }
 
 func (x *AuditRequest) GetSince() uint64 {
@@ -5457,7 +5552,7 @@ type AuditResponse struct {
 
 func (x *AuditResponse) Reset() {
 	*x = AuditResponse{}
-	mi := &file_api_adminpb_admin_proto_msgTypes[74]
+	mi := &file_api_adminpb_admin_proto_msgTypes[75]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5469,7 +5564,7 @@ func (x *AuditResponse) String() string {
 func (*AuditResponse) ProtoMessage() {}
 
 func (x *AuditResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_adminpb_admin_proto_msgTypes[74]
+	mi := &file_api_adminpb_admin_proto_msgTypes[75]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5482,7 +5577,7 @@ func (x *AuditResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AuditResponse.ProtoReflect.Descriptor instead.
 func (*AuditResponse) Descriptor() ([]byte, []int) {
-	return file_api_adminpb_admin_proto_rawDescGZIP(), []int{74}
+	return file_api_adminpb_admin_proto_rawDescGZIP(), []int{75}
 }
 
 func (x *AuditResponse) GetItems() []*AuditItem {
@@ -5508,7 +5603,7 @@ type AuditItem struct {
 
 func (x *AuditItem) Reset() {
 	*x = AuditItem{}
-	mi := &file_api_adminpb_admin_proto_msgTypes[75]
+	mi := &file_api_adminpb_admin_proto_msgTypes[76]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5520,7 +5615,7 @@ func (x *AuditItem) String() string {
 func (*AuditItem) ProtoMessage() {}
 
 func (x *AuditItem) ProtoReflect() protoreflect.Message {
-	mi := &file_api_adminpb_admin_proto_msgTypes[75]
+	mi := &file_api_adminpb_admin_proto_msgTypes[76]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5533,7 +5628,7 @@ func (x *AuditItem) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AuditItem.ProtoReflect.Descriptor instead.
 func (*AuditItem) Descriptor() ([]byte, []int) {
-	return file_api_adminpb_admin_proto_rawDescGZIP(), []int{75}
+	return file_api_adminpb_admin_proto_rawDescGZIP(), []int{76}
 }
 
 func (x *AuditItem) GetSeq() uint64 {
@@ -5600,7 +5695,7 @@ type EvictClusterRequest struct {
 
 func (x *EvictClusterRequest) Reset() {
 	*x = EvictClusterRequest{}
-	mi := &file_api_adminpb_admin_proto_msgTypes[76]
+	mi := &file_api_adminpb_admin_proto_msgTypes[77]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5612,7 +5707,7 @@ func (x *EvictClusterRequest) String() string {
 func (*EvictClusterRequest) ProtoMessage() {}
 
 func (x *EvictClusterRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_adminpb_admin_proto_msgTypes[76]
+	mi := &file_api_adminpb_admin_proto_msgTypes[77]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5625,7 +5720,7 @@ func (x *EvictClusterRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EvictClusterRequest.ProtoReflect.Descriptor instead.
 func (*EvictClusterRequest) Descriptor() ([]byte, []int) {
-	return file_api_adminpb_admin_proto_rawDescGZIP(), []int{76}
+	return file_api_adminpb_admin_proto_rawDescGZIP(), []int{77}
 }
 
 func (x *EvictClusterRequest) GetCluster() string {
@@ -5679,7 +5774,7 @@ type EvictClusterResponse struct {
 
 func (x *EvictClusterResponse) Reset() {
 	*x = EvictClusterResponse{}
-	mi := &file_api_adminpb_admin_proto_msgTypes[77]
+	mi := &file_api_adminpb_admin_proto_msgTypes[78]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5691,7 +5786,7 @@ func (x *EvictClusterResponse) String() string {
 func (*EvictClusterResponse) ProtoMessage() {}
 
 func (x *EvictClusterResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_adminpb_admin_proto_msgTypes[77]
+	mi := &file_api_adminpb_admin_proto_msgTypes[78]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5704,7 +5799,7 @@ func (x *EvictClusterResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EvictClusterResponse.ProtoReflect.Descriptor instead.
 func (*EvictClusterResponse) Descriptor() ([]byte, []int) {
-	return file_api_adminpb_admin_proto_rawDescGZIP(), []int{77}
+	return file_api_adminpb_admin_proto_rawDescGZIP(), []int{78}
 }
 
 func (x *EvictClusterResponse) GetSeq() uint64 {
@@ -5767,7 +5862,7 @@ type StillTrusting struct {
 
 func (x *StillTrusting) Reset() {
 	*x = StillTrusting{}
-	mi := &file_api_adminpb_admin_proto_msgTypes[78]
+	mi := &file_api_adminpb_admin_proto_msgTypes[79]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5779,7 +5874,7 @@ func (x *StillTrusting) String() string {
 func (*StillTrusting) ProtoMessage() {}
 
 func (x *StillTrusting) ProtoReflect() protoreflect.Message {
-	mi := &file_api_adminpb_admin_proto_msgTypes[78]
+	mi := &file_api_adminpb_admin_proto_msgTypes[79]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5792,7 +5887,7 @@ func (x *StillTrusting) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StillTrusting.ProtoReflect.Descriptor instead.
 func (*StillTrusting) Descriptor() ([]byte, []int) {
-	return file_api_adminpb_admin_proto_rawDescGZIP(), []int{78}
+	return file_api_adminpb_admin_proto_rawDescGZIP(), []int{79}
 }
 
 func (x *StillTrusting) GetCluster() string {
@@ -5820,7 +5915,7 @@ type GrantNamespacesRequest struct {
 
 func (x *GrantNamespacesRequest) Reset() {
 	*x = GrantNamespacesRequest{}
-	mi := &file_api_adminpb_admin_proto_msgTypes[79]
+	mi := &file_api_adminpb_admin_proto_msgTypes[80]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5832,7 +5927,7 @@ func (x *GrantNamespacesRequest) String() string {
 func (*GrantNamespacesRequest) ProtoMessage() {}
 
 func (x *GrantNamespacesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_adminpb_admin_proto_msgTypes[79]
+	mi := &file_api_adminpb_admin_proto_msgTypes[80]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5845,7 +5940,7 @@ func (x *GrantNamespacesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GrantNamespacesRequest.ProtoReflect.Descriptor instead.
 func (*GrantNamespacesRequest) Descriptor() ([]byte, []int) {
-	return file_api_adminpb_admin_proto_rawDescGZIP(), []int{79}
+	return file_api_adminpb_admin_proto_rawDescGZIP(), []int{80}
 }
 
 func (x *GrantNamespacesRequest) GetCluster() string {
@@ -5878,7 +5973,7 @@ type GrantNamespacesResponse struct {
 
 func (x *GrantNamespacesResponse) Reset() {
 	*x = GrantNamespacesResponse{}
-	mi := &file_api_adminpb_admin_proto_msgTypes[80]
+	mi := &file_api_adminpb_admin_proto_msgTypes[81]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5890,7 +5985,7 @@ func (x *GrantNamespacesResponse) String() string {
 func (*GrantNamespacesResponse) ProtoMessage() {}
 
 func (x *GrantNamespacesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_adminpb_admin_proto_msgTypes[80]
+	mi := &file_api_adminpb_admin_proto_msgTypes[81]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5903,7 +5998,7 @@ func (x *GrantNamespacesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GrantNamespacesResponse.ProtoReflect.Descriptor instead.
 func (*GrantNamespacesResponse) Descriptor() ([]byte, []int) {
-	return file_api_adminpb_admin_proto_rawDescGZIP(), []int{80}
+	return file_api_adminpb_admin_proto_rawDescGZIP(), []int{81}
 }
 
 func (x *GrantNamespacesResponse) GetNamespaces() []string {
@@ -5924,7 +6019,7 @@ type BlockClusterRequest struct {
 
 func (x *BlockClusterRequest) Reset() {
 	*x = BlockClusterRequest{}
-	mi := &file_api_adminpb_admin_proto_msgTypes[81]
+	mi := &file_api_adminpb_admin_proto_msgTypes[82]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5936,7 +6031,7 @@ func (x *BlockClusterRequest) String() string {
 func (*BlockClusterRequest) ProtoMessage() {}
 
 func (x *BlockClusterRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_adminpb_admin_proto_msgTypes[81]
+	mi := &file_api_adminpb_admin_proto_msgTypes[82]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5949,7 +6044,7 @@ func (x *BlockClusterRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BlockClusterRequest.ProtoReflect.Descriptor instead.
 func (*BlockClusterRequest) Descriptor() ([]byte, []int) {
-	return file_api_adminpb_admin_proto_rawDescGZIP(), []int{81}
+	return file_api_adminpb_admin_proto_rawDescGZIP(), []int{82}
 }
 
 func (x *BlockClusterRequest) GetCluster() string {
@@ -5984,7 +6079,7 @@ type BlockClusterResponse struct {
 
 func (x *BlockClusterResponse) Reset() {
 	*x = BlockClusterResponse{}
-	mi := &file_api_adminpb_admin_proto_msgTypes[82]
+	mi := &file_api_adminpb_admin_proto_msgTypes[83]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5996,7 +6091,7 @@ func (x *BlockClusterResponse) String() string {
 func (*BlockClusterResponse) ProtoMessage() {}
 
 func (x *BlockClusterResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_adminpb_admin_proto_msgTypes[82]
+	mi := &file_api_adminpb_admin_proto_msgTypes[83]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6009,7 +6104,7 @@ func (x *BlockClusterResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BlockClusterResponse.ProtoReflect.Descriptor instead.
 func (*BlockClusterResponse) Descriptor() ([]byte, []int) {
-	return file_api_adminpb_admin_proto_rawDescGZIP(), []int{82}
+	return file_api_adminpb_admin_proto_rawDescGZIP(), []int{83}
 }
 
 func (x *BlockClusterResponse) GetBlocked() bool {
@@ -6049,7 +6144,7 @@ type Write struct {
 
 func (x *Write) Reset() {
 	*x = Write{}
-	mi := &file_api_adminpb_admin_proto_msgTypes[83]
+	mi := &file_api_adminpb_admin_proto_msgTypes[84]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6061,7 +6156,7 @@ func (x *Write) String() string {
 func (*Write) ProtoMessage() {}
 
 func (x *Write) ProtoReflect() protoreflect.Message {
-	mi := &file_api_adminpb_admin_proto_msgTypes[83]
+	mi := &file_api_adminpb_admin_proto_msgTypes[84]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6074,7 +6169,7 @@ func (x *Write) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Write.ProtoReflect.Descriptor instead.
 func (*Write) Descriptor() ([]byte, []int) {
-	return file_api_adminpb_admin_proto_rawDescGZIP(), []int{83}
+	return file_api_adminpb_admin_proto_rawDescGZIP(), []int{84}
 }
 
 func (x *Write) GetKind() string {
@@ -6448,7 +6543,7 @@ const file_api_adminpb_admin_proto_rawDesc = "" +
 	"\bproblems\x18\x02 \x01(\v2\x1d.isthmus.admin.v1.ProblemListR\bproblems\"T\n" +
 	"\vProblemList\x12/\n" +
 	"\x05items\x18\x01 \x03(\v2\x19.isthmus.admin.v1.ProblemR\x05items\x12\x14\n" +
-	"\x05stale\x18\x02 \x01(\bR\x05stale\"\x9b\x02\n" +
+	"\x05stale\x18\x02 \x01(\bR\x05stale\"\xd5\x02\n" +
 	"\aProblem\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x1a\n" +
 	"\bseverity\x18\x02 \x01(\tR\bseverity\x12\x18\n" +
@@ -6461,7 +6556,15 @@ const file_api_adminpb_admin_proto_rawDesc = "" +
 	"\bservices\x18\t \x03(\tR\bservices\x12\x1a\n" +
 	"\brequests\x18\n" +
 	" \x01(\x04R\brequests\x12\x16\n" +
-	"\x06errors\x18\v \x01(\x04R\x06errors\"\x98\x01\n" +
+	"\x06errors\x18\v \x01(\x04R\x06errors\x128\n" +
+	"\tfailovers\x18\f \x03(\v2\x1a.isthmus.admin.v1.FailoverR\tfailovers\"\xaf\x01\n" +
+	"\bFailover\x12\x1c\n" +
+	"\tnamespace\x18\x01 \x01(\tR\tnamespace\x12\x12\n" +
+	"\x04name\x18\x02 \x01(\tR\x04name\x12\x1a\n" +
+	"\bclusters\x18\x03 \x03(\tR\bclusters\x12\x1a\n" +
+	"\brequests\x18\x04 \x01(\x04R\brequests\x12\x16\n" +
+	"\x06errors\x18\x05 \x01(\x04R\x06errors\x12!\n" +
+	"\fno_endpoints\x18\x06 \x01(\bR\vnoEndpoints\"\x98\x01\n" +
 	"\x05Check\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x16\n" +
 	"\x06status\x18\x02 \x01(\tR\x06status\x12\x18\n" +
@@ -6661,7 +6764,7 @@ func file_api_adminpb_admin_proto_rawDescGZIP() []byte {
 }
 
 var file_api_adminpb_admin_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-var file_api_adminpb_admin_proto_msgTypes = make([]protoimpl.MessageInfo, 89)
+var file_api_adminpb_admin_proto_msgTypes = make([]protoimpl.MessageInfo, 90)
 var file_api_adminpb_admin_proto_goTypes = []any{
 	(WatchEvent_Type)(0),               // 0: isthmus.admin.v1.WatchEvent.Type
 	(*Object)(nil),                     // 1: isthmus.admin.v1.Object
@@ -6721,66 +6824,67 @@ var file_api_adminpb_admin_proto_goTypes = []any{
 	(*CheckResponse)(nil),              // 55: isthmus.admin.v1.CheckResponse
 	(*ProblemList)(nil),                // 56: isthmus.admin.v1.ProblemList
 	(*Problem)(nil),                    // 57: isthmus.admin.v1.Problem
-	(*Check)(nil),                      // 58: isthmus.admin.v1.Check
-	(*RegisterWorkloadRequest)(nil),    // 59: isthmus.admin.v1.RegisterWorkloadRequest
-	(*WorkloadPort)(nil),               // 60: isthmus.admin.v1.WorkloadPort
-	(*RegisterWorkloadResponse)(nil),   // 61: isthmus.admin.v1.RegisterWorkloadResponse
-	(*DeregisterWorkloadRequest)(nil),  // 62: isthmus.admin.v1.DeregisterWorkloadRequest
-	(*DeregisterWorkloadResponse)(nil), // 63: isthmus.admin.v1.DeregisterWorkloadResponse
-	(*ExplainRequest)(nil),             // 64: isthmus.admin.v1.ExplainRequest
-	(*ExplainHeader)(nil),              // 65: isthmus.admin.v1.ExplainHeader
-	(*ExplainChange)(nil),              // 66: isthmus.admin.v1.ExplainChange
-	(*ExplainResponse)(nil),            // 67: isthmus.admin.v1.ExplainResponse
-	(*ExplainStep)(nil),                // 68: isthmus.admin.v1.ExplainStep
-	(*ExplainRejected)(nil),            // 69: isthmus.admin.v1.ExplainRejected
-	(*ExplainShare)(nil),               // 70: isthmus.admin.v1.ExplainShare
-	(*ExplainEndpoint)(nil),            // 71: isthmus.admin.v1.ExplainEndpoint
-	(*AuthorizeRequest)(nil),           // 72: isthmus.admin.v1.AuthorizeRequest
-	(*AuthorizeResponse)(nil),          // 73: isthmus.admin.v1.AuthorizeResponse
-	(*AuditRequest)(nil),               // 74: isthmus.admin.v1.AuditRequest
-	(*AuditResponse)(nil),              // 75: isthmus.admin.v1.AuditResponse
-	(*AuditItem)(nil),                  // 76: isthmus.admin.v1.AuditItem
-	(*EvictClusterRequest)(nil),        // 77: isthmus.admin.v1.EvictClusterRequest
-	(*EvictClusterResponse)(nil),       // 78: isthmus.admin.v1.EvictClusterResponse
-	(*StillTrusting)(nil),              // 79: isthmus.admin.v1.StillTrusting
-	(*GrantNamespacesRequest)(nil),     // 80: isthmus.admin.v1.GrantNamespacesRequest
-	(*GrantNamespacesResponse)(nil),    // 81: isthmus.admin.v1.GrantNamespacesResponse
-	(*BlockClusterRequest)(nil),        // 82: isthmus.admin.v1.BlockClusterRequest
-	(*BlockClusterResponse)(nil),       // 83: isthmus.admin.v1.BlockClusterResponse
-	(*Write)(nil),                      // 84: isthmus.admin.v1.Write
-	nil,                                // 85: isthmus.admin.v1.ApplyRequest.ExpectEntry
-	nil,                                // 86: isthmus.admin.v1.ServiceCluster.LocalitiesEntry
-	nil,                                // 87: isthmus.admin.v1.InspectProxyRequest.LevelsEntry
-	nil,                                // 88: isthmus.admin.v1.RegisterWorkloadRequest.LabelsEntry
-	nil,                                // 89: isthmus.admin.v1.AuditItem.DetailEntry
-	(*observepb.Pulse)(nil),            // 90: isthmus.observe.v1.Pulse
+	(*Failover)(nil),                   // 58: isthmus.admin.v1.Failover
+	(*Check)(nil),                      // 59: isthmus.admin.v1.Check
+	(*RegisterWorkloadRequest)(nil),    // 60: isthmus.admin.v1.RegisterWorkloadRequest
+	(*WorkloadPort)(nil),               // 61: isthmus.admin.v1.WorkloadPort
+	(*RegisterWorkloadResponse)(nil),   // 62: isthmus.admin.v1.RegisterWorkloadResponse
+	(*DeregisterWorkloadRequest)(nil),  // 63: isthmus.admin.v1.DeregisterWorkloadRequest
+	(*DeregisterWorkloadResponse)(nil), // 64: isthmus.admin.v1.DeregisterWorkloadResponse
+	(*ExplainRequest)(nil),             // 65: isthmus.admin.v1.ExplainRequest
+	(*ExplainHeader)(nil),              // 66: isthmus.admin.v1.ExplainHeader
+	(*ExplainChange)(nil),              // 67: isthmus.admin.v1.ExplainChange
+	(*ExplainResponse)(nil),            // 68: isthmus.admin.v1.ExplainResponse
+	(*ExplainStep)(nil),                // 69: isthmus.admin.v1.ExplainStep
+	(*ExplainRejected)(nil),            // 70: isthmus.admin.v1.ExplainRejected
+	(*ExplainShare)(nil),               // 71: isthmus.admin.v1.ExplainShare
+	(*ExplainEndpoint)(nil),            // 72: isthmus.admin.v1.ExplainEndpoint
+	(*AuthorizeRequest)(nil),           // 73: isthmus.admin.v1.AuthorizeRequest
+	(*AuthorizeResponse)(nil),          // 74: isthmus.admin.v1.AuthorizeResponse
+	(*AuditRequest)(nil),               // 75: isthmus.admin.v1.AuditRequest
+	(*AuditResponse)(nil),              // 76: isthmus.admin.v1.AuditResponse
+	(*AuditItem)(nil),                  // 77: isthmus.admin.v1.AuditItem
+	(*EvictClusterRequest)(nil),        // 78: isthmus.admin.v1.EvictClusterRequest
+	(*EvictClusterResponse)(nil),       // 79: isthmus.admin.v1.EvictClusterResponse
+	(*StillTrusting)(nil),              // 80: isthmus.admin.v1.StillTrusting
+	(*GrantNamespacesRequest)(nil),     // 81: isthmus.admin.v1.GrantNamespacesRequest
+	(*GrantNamespacesResponse)(nil),    // 82: isthmus.admin.v1.GrantNamespacesResponse
+	(*BlockClusterRequest)(nil),        // 83: isthmus.admin.v1.BlockClusterRequest
+	(*BlockClusterResponse)(nil),       // 84: isthmus.admin.v1.BlockClusterResponse
+	(*Write)(nil),                      // 85: isthmus.admin.v1.Write
+	nil,                                // 86: isthmus.admin.v1.ApplyRequest.ExpectEntry
+	nil,                                // 87: isthmus.admin.v1.ServiceCluster.LocalitiesEntry
+	nil,                                // 88: isthmus.admin.v1.InspectProxyRequest.LevelsEntry
+	nil,                                // 89: isthmus.admin.v1.RegisterWorkloadRequest.LabelsEntry
+	nil,                                // 90: isthmus.admin.v1.AuditItem.DetailEntry
+	(*observepb.Pulse)(nil),            // 91: isthmus.observe.v1.Pulse
 }
 var file_api_adminpb_admin_proto_depIdxs = []int32{
 	4,  // 0: isthmus.admin.v1.ApplyRequest.files:type_name -> isthmus.admin.v1.File
-	85, // 1: isthmus.admin.v1.ApplyRequest.expect:type_name -> isthmus.admin.v1.ApplyRequest.ExpectEntry
+	86, // 1: isthmus.admin.v1.ApplyRequest.expect:type_name -> isthmus.admin.v1.ApplyRequest.ExpectEntry
 	2,  // 2: isthmus.admin.v1.ApplyResponse.findings:type_name -> isthmus.admin.v1.Finding
 	1,  // 3: isthmus.admin.v1.ApplyResponse.objects:type_name -> isthmus.admin.v1.Object
-	84, // 4: isthmus.admin.v1.ApplyResponse.writes:type_name -> isthmus.admin.v1.Write
+	85, // 4: isthmus.admin.v1.ApplyResponse.writes:type_name -> isthmus.admin.v1.Write
 	1,  // 5: isthmus.admin.v1.HistoryResponse.objects:type_name -> isthmus.admin.v1.Object
 	1,  // 6: isthmus.admin.v1.GetResponse.objects:type_name -> isthmus.admin.v1.Object
 	0,  // 7: isthmus.admin.v1.WatchEvent.type:type_name -> isthmus.admin.v1.WatchEvent.Type
 	1,  // 8: isthmus.admin.v1.WatchEvent.object:type_name -> isthmus.admin.v1.Object
 	2,  // 9: isthmus.admin.v1.DeleteResponse.findings:type_name -> isthmus.admin.v1.Finding
-	84, // 10: isthmus.admin.v1.DeleteResponse.writes:type_name -> isthmus.admin.v1.Write
+	85, // 10: isthmus.admin.v1.DeleteResponse.writes:type_name -> isthmus.admin.v1.Write
 	2,  // 11: isthmus.admin.v1.AnalyzeResponse.findings:type_name -> isthmus.admin.v1.Finding
 	18, // 12: isthmus.admin.v1.StatusResponse.observing:type_name -> isthmus.admin.v1.Observing
 	21, // 13: isthmus.admin.v1.InitResponse.phases:type_name -> isthmus.admin.v1.Phase
 	26, // 14: isthmus.admin.v1.ListTokensResponse.tokens:type_name -> isthmus.admin.v1.TokenInfo
 	21, // 15: isthmus.admin.v1.JoinResponse.phases:type_name -> isthmus.admin.v1.Phase
 	35, // 16: isthmus.admin.v1.ListClustersResponse.clusters:type_name -> isthmus.admin.v1.Cluster
-	90, // 17: isthmus.admin.v1.Cluster.pulse:type_name -> isthmus.observe.v1.Pulse
+	91, // 17: isthmus.admin.v1.Cluster.pulse:type_name -> isthmus.observe.v1.Pulse
 	36, // 18: isthmus.admin.v1.Cluster.catalogue:type_name -> isthmus.admin.v1.Catalogue
 	39, // 19: isthmus.admin.v1.ListServicesResponse.services:type_name -> isthmus.admin.v1.Service
 	40, // 20: isthmus.admin.v1.Service.ports:type_name -> isthmus.admin.v1.ServicePort
 	41, // 21: isthmus.admin.v1.Service.clusters:type_name -> isthmus.admin.v1.ServiceCluster
-	86, // 22: isthmus.admin.v1.ServiceCluster.localities:type_name -> isthmus.admin.v1.ServiceCluster.LocalitiesEntry
+	87, // 22: isthmus.admin.v1.ServiceCluster.localities:type_name -> isthmus.admin.v1.ServiceCluster.LocalitiesEntry
 	2,  // 23: isthmus.admin.v1.ExportServiceResponse.findings:type_name -> isthmus.admin.v1.Finding
-	84, // 24: isthmus.admin.v1.ExportServiceResponse.writes:type_name -> isthmus.admin.v1.Write
+	85, // 24: isthmus.admin.v1.ExportServiceResponse.writes:type_name -> isthmus.admin.v1.Write
 	46, // 25: isthmus.admin.v1.ListRoutesResponse.routes:type_name -> isthmus.admin.v1.Route
 	47, // 26: isthmus.admin.v1.Route.accepted_by:type_name -> isthmus.admin.v1.RouteAcceptance
 	50, // 27: isthmus.admin.v1.ProxyStatusResponse.proxies:type_name -> isthmus.admin.v1.Proxy
@@ -6789,31 +6893,32 @@ var file_api_adminpb_admin_proto_depIdxs = []int32{
 	51, // 30: isthmus.admin.v1.Proxy.routes:type_name -> isthmus.admin.v1.ProxyType
 	51, // 31: isthmus.admin.v1.Proxy.endpoints:type_name -> isthmus.admin.v1.ProxyType
 	51, // 32: isthmus.admin.v1.Proxy.secrets:type_name -> isthmus.admin.v1.ProxyType
-	87, // 33: isthmus.admin.v1.InspectProxyRequest.levels:type_name -> isthmus.admin.v1.InspectProxyRequest.LevelsEntry
-	58, // 34: isthmus.admin.v1.CheckResponse.checks:type_name -> isthmus.admin.v1.Check
+	88, // 33: isthmus.admin.v1.InspectProxyRequest.levels:type_name -> isthmus.admin.v1.InspectProxyRequest.LevelsEntry
+	59, // 34: isthmus.admin.v1.CheckResponse.checks:type_name -> isthmus.admin.v1.Check
 	56, // 35: isthmus.admin.v1.CheckResponse.problems:type_name -> isthmus.admin.v1.ProblemList
 	57, // 36: isthmus.admin.v1.ProblemList.items:type_name -> isthmus.admin.v1.Problem
-	88, // 37: isthmus.admin.v1.RegisterWorkloadRequest.labels:type_name -> isthmus.admin.v1.RegisterWorkloadRequest.LabelsEntry
-	60, // 38: isthmus.admin.v1.RegisterWorkloadRequest.ports:type_name -> isthmus.admin.v1.WorkloadPort
-	84, // 39: isthmus.admin.v1.RegisterWorkloadResponse.writes:type_name -> isthmus.admin.v1.Write
-	84, // 40: isthmus.admin.v1.DeregisterWorkloadResponse.writes:type_name -> isthmus.admin.v1.Write
-	65, // 41: isthmus.admin.v1.ExplainRequest.headers:type_name -> isthmus.admin.v1.ExplainHeader
-	66, // 42: isthmus.admin.v1.ExplainRequest.changes:type_name -> isthmus.admin.v1.ExplainChange
-	68, // 43: isthmus.admin.v1.ExplainResponse.steps:type_name -> isthmus.admin.v1.ExplainStep
-	70, // 44: isthmus.admin.v1.ExplainResponse.shares:type_name -> isthmus.admin.v1.ExplainShare
-	69, // 45: isthmus.admin.v1.ExplainStep.rejected:type_name -> isthmus.admin.v1.ExplainRejected
-	71, // 46: isthmus.admin.v1.ExplainShare.endpoints:type_name -> isthmus.admin.v1.ExplainEndpoint
-	65, // 47: isthmus.admin.v1.AuthorizeRequest.headers:type_name -> isthmus.admin.v1.ExplainHeader
-	73, // 48: isthmus.admin.v1.AuthorizeResponse.dry_run:type_name -> isthmus.admin.v1.AuthorizeResponse
-	76, // 49: isthmus.admin.v1.AuditResponse.items:type_name -> isthmus.admin.v1.AuditItem
-	89, // 50: isthmus.admin.v1.AuditItem.detail:type_name -> isthmus.admin.v1.AuditItem.DetailEntry
-	79, // 51: isthmus.admin.v1.EvictClusterResponse.trusted_by:type_name -> isthmus.admin.v1.StillTrusting
-	79, // 52: isthmus.admin.v1.BlockClusterResponse.trusted_by:type_name -> isthmus.admin.v1.StillTrusting
-	53, // [53:53] is the sub-list for method output_type
-	53, // [53:53] is the sub-list for method input_type
-	53, // [53:53] is the sub-list for extension type_name
-	53, // [53:53] is the sub-list for extension extendee
-	0,  // [0:53] is the sub-list for field type_name
+	58, // 37: isthmus.admin.v1.Problem.failovers:type_name -> isthmus.admin.v1.Failover
+	89, // 38: isthmus.admin.v1.RegisterWorkloadRequest.labels:type_name -> isthmus.admin.v1.RegisterWorkloadRequest.LabelsEntry
+	61, // 39: isthmus.admin.v1.RegisterWorkloadRequest.ports:type_name -> isthmus.admin.v1.WorkloadPort
+	85, // 40: isthmus.admin.v1.RegisterWorkloadResponse.writes:type_name -> isthmus.admin.v1.Write
+	85, // 41: isthmus.admin.v1.DeregisterWorkloadResponse.writes:type_name -> isthmus.admin.v1.Write
+	66, // 42: isthmus.admin.v1.ExplainRequest.headers:type_name -> isthmus.admin.v1.ExplainHeader
+	67, // 43: isthmus.admin.v1.ExplainRequest.changes:type_name -> isthmus.admin.v1.ExplainChange
+	69, // 44: isthmus.admin.v1.ExplainResponse.steps:type_name -> isthmus.admin.v1.ExplainStep
+	71, // 45: isthmus.admin.v1.ExplainResponse.shares:type_name -> isthmus.admin.v1.ExplainShare
+	70, // 46: isthmus.admin.v1.ExplainStep.rejected:type_name -> isthmus.admin.v1.ExplainRejected
+	72, // 47: isthmus.admin.v1.ExplainShare.endpoints:type_name -> isthmus.admin.v1.ExplainEndpoint
+	66, // 48: isthmus.admin.v1.AuthorizeRequest.headers:type_name -> isthmus.admin.v1.ExplainHeader
+	74, // 49: isthmus.admin.v1.AuthorizeResponse.dry_run:type_name -> isthmus.admin.v1.AuthorizeResponse
+	77, // 50: isthmus.admin.v1.AuditResponse.items:type_name -> isthmus.admin.v1.AuditItem
+	90, // 51: isthmus.admin.v1.AuditItem.detail:type_name -> isthmus.admin.v1.AuditItem.DetailEntry
+	80, // 52: isthmus.admin.v1.EvictClusterResponse.trusted_by:type_name -> isthmus.admin.v1.StillTrusting
+	80, // 53: isthmus.admin.v1.BlockClusterResponse.trusted_by:type_name -> isthmus.admin.v1.StillTrusting
+	54, // [54:54] is the sub-list for method output_type
+	54, // [54:54] is the sub-list for method input_type
+	54, // [54:54] is the sub-list for extension type_name
+	54, // [54:54] is the sub-list for extension extendee
+	0,  // [0:54] is the sub-list for field type_name
 }
 
 func init() { file_api_adminpb_admin_proto_init() }
@@ -6821,14 +6926,14 @@ func file_api_adminpb_admin_proto_init() {
 	if File_api_adminpb_admin_proto != nil {
 		return
 	}
-	file_api_adminpb_admin_proto_msgTypes[69].OneofWrappers = []any{}
+	file_api_adminpb_admin_proto_msgTypes[70].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_api_adminpb_admin_proto_rawDesc), len(file_api_adminpb_admin_proto_rawDesc)),
 			NumEnums:      1,
-			NumMessages:   89,
+			NumMessages:   90,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

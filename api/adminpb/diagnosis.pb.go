@@ -79,7 +79,9 @@ func (x *Diagnosis) GetDependencies() []*Dependency {
 type Cause struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// The Envoy response flag that decided, or: server (it responded with an error), proxy (a proxy did), none (no response),
-	// unreported (the cluster counts the failure, but does not report its cause).
+	// unreported (the cluster counts the failure, but does not report its cause), application (the server's sidecar could not
+	// connect to it), remote (another cluster's server or its sidecar responded with 503), blocked (by REGISTRY_ONLY), unlisted
+	// (no host has the address and port).
 	Reason        string `protobuf:"bytes,1,opt,name=reason,proto3" json:"reason,omitempty"`
 	Text          string `protobuf:"bytes,2,opt,name=text,proto3" json:"text,omitempty"`     // the reason in English
 	Status        string `protobuf:"bytes,3,opt,name=status,proto3" json:"status,omitempty"` // as "503" or "gRPC 14"; empty: there was none

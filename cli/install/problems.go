@@ -49,13 +49,23 @@ func (d *problemsDoc) print(p *terminal.Printer) {
 		if item.Kind != "cluster" && len(services) > 0 {
 			services = services[1:] // the summary names it
 		}
+		if len(item.Failovers) > 0 {
+			services = services[min(len(item.Failovers), mostFailovers, len(services)):]
+		}
 		since := ""
 		if item.Since != nil {
 			since = item.Since.Local().Format(time.DateTime)
 		}
+		fix := item.Hint
+		if item.Kind == "check" {
+			fix = ""
+		}
+		for _, f := range item.Failovers[:min(len(item.Failovers), mostFailovers)] {
+			p.Printf("   affects: %s\n", terminal.Clean(describeFailover(f)))
+		}
 		for _, line := range [][2]string{
 			{"affects", hint.Several(services, 5)}, {"clients", strings.Join(item.Clients, ", ")},
-			{"since", since}, {"cause", item.Cause}, {"next", item.Next},
+			{"since", since}, {"cause", item.Cause}, {"fix", fix}, {"next", item.Next},
 		} {
 			if line[1] != "" {
 				p.Printf("   %-8s %s\n", line[0]+":", terminal.Clean(line[1]))
@@ -68,6 +78,27 @@ func (d *problemsDoc) print(p *terminal.Printer) {
 		advice = " (advice: " + terminal.Clean(strings.Join(ids, ", ")) + ")"
 	}
 	p.Printf("Verdict: %s%s\n", p.Paint(color[d.Health], d.Verdict), advice)
+}
+
+// mostFailovers get a line each.
+const mostFailovers = 5
+
+func describeFailover(f adminjson.Failover) string {
+	var parts []string
+	if f.NoEndpoints {
+		parts = append(parts, "no other cluster has endpoints")
+	} else if len(f.Clusters) > 0 {
+		parts = append(parts, "served by "+hint.Several(f.Clusters, 5))
+	}
+	switch {
+	case f.Errors > 0:
+		parts = append(parts, fmt.Sprintf("%d of %d calls failed", f.Errors, f.Requests))
+	case f.Requests > 0:
+		parts = append(parts, fmt.Sprintf("the loss failed none of %d calls", f.Requests))
+	default:
+		parts = append(parts, "no calls")
+	}
+	return strings.TrimPrefix(f.Namespace+"/"+f.Name, "/") + ": " + strings.Join(parts, "; ") + " in the last minute"
 }
 
 // failure is the error of --fail-on-problems.

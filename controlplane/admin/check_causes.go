@@ -12,7 +12,8 @@ import (
 	"isthmus.dev/isthmus/mesh/health"
 )
 
-// markConsequences sets CausedBy in the warnings that unreachable members fully explain, which the check "peers" reports.
+// markConsequences sets CausedBy in the warnings that unreachable members fully explain, which the check "peers" reports,
+// or the check that knows why they are unreachable.
 // A warning that also concerns anything else stays a warning of its own. calls is the window of the check "calls".
 func markConsequences(all []health.Check, snapshot *world.Snapshot, now time.Time, calls telemetry.Window) {
 	lost := func(c mesh.ClusterName) bool {
@@ -42,8 +43,16 @@ func markConsequences(all []health.Check, snapshot *world.Snapshot, now time.Tim
 		}
 		if explained {
 			all[i].CausedBy = "peers"
+		} else if cause := slices.IndexFunc(all, func(o health.Check) bool { return isolates(o, c.Members) }); cause >= 0 && cause != i {
+			all[i].CausedBy = all[cause].ID
 		}
 	}
+}
+
+// isolates reports whether a check is why all of some members are unreachable.
+func isolates(c health.Check, members []mesh.ClusterName) bool {
+	other := func(m mesh.ClusterName) bool { return !slices.Contains(c.Members, m) }
+	return c.Isolates && len(members) > 0 && !slices.ContainsFunc(members, other)
 }
 
 // ledToLost reports whether calls went to a lost cluster, or found no endpoint of a service that one exports.

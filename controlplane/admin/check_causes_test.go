@@ -41,3 +41,18 @@ func TestOnlyWarningsAboutLostMembersAreConsequences(t *testing.T) {
 		}
 	}
 }
+
+func TestWarningIsAConsequenceOfWhatIsolatesItsMembers(t *testing.T) {
+	west, both := []mesh.ClusterName{"west"}, []mesh.ClusterName{"west", "north"}
+	all := []health.Check{
+		{ID: "ip-family", Status: health.Warn, Members: west, Isolates: true},
+		{ID: "outbound", Status: health.Warn, Members: west},
+		{ID: "followers", Status: health.Warn, Members: both},
+	}
+	markConsequences(all, &world.Snapshot{}, time.Now(), telemetry.Window{})
+	for i, want := range []string{"", "ip-family", ""} {
+		if all[i].CausedBy != want {
+			t.Errorf("%s is caused by %q, want %q", all[i].ID, all[i].CausedBy, want)
+		}
+	}
+}

@@ -50,23 +50,38 @@ func (s *meshServer) slowChecks(ctx context.Context, recent bool) (out slowCheck
 // problems returns the list of problems at a moment, given its checks and proxies.
 func (s *meshServer) problems(ctx context.Context, m *moment, checks []health.Check, proxies []*adminpb.Proxy) *adminpb.ProblemList {
 	apart := s.look(ctx, m)
-	in := problems.Input{Now: m.now(), Snapshot: m.snapshot, Checks: checks, Proxies: proxies, Unready: unready(m.snapshot, m.now())}
-	in.Lost, _ = s.lostMembers(ctx, m) // the check "peers" reports the error
+	in := &problems.Input{Now: m.now(), Snapshot: m.snapshot, Checks: checks, Proxies: proxies, Unready: unready(m.snapshot, m.now())}
+	lost, _ := s.lostMembers(ctx, m) // the check "peers" reports the error
+	in.LostAt = func(at time.Time) []*adminpb.Cluster {
+		if !at.Before(in.Now) {
+			return lost
+		}
+		then, err := s.config.moment(&adminpb.CheckRequest{AtUnixMs: at.UnixMilli()})
+		if err != nil { // it is before the history
+			return nil
+		}
+		earlier, _ := s.lostMembers(ctx, then)
+		return earlier
+	}
 	if m.traffic != nil {
-		in.Traffic = m.traffic
+		in.Traffic, in.Gateways = m.traffic, s.listAt(m).Gateways(m.snapshot, proxies, m.traffic, in.Now)
 		q := question{window: usualWindow, failing: true}
+		for _, c := range lost {
+			q.within += c.GetName() + " " // the evidence includes their services
+		}
 		if m.then != nil {
 			q.at = m.at.UnixMilli()
 		}
-		in.Failing = s.sums.get(time.Now(), q, func(now time.Time) (sums, int) {
+		in.Evidence = s.sums.get(time.Now(), q, func(now time.Time) (sums, int) {
 			seen := stat.Seen{Now: m.asOf(now), Window: m.traffic.Window(m.asOf(now), usualWindow), Apart: apart}
-			return sums{failing: problems.Failing(seen, s.reported(m, usualWindow, now))}, seen.Window.Most
-		}).failing
+			seen.Reported = s.reported(m, usualWindow, now)
+			return sums{evidence: problems.Gather(seen, in)}, seen.Window.Most
+		}).evidence
 	}
-	return s.listAt(m).Of(in)
+	return s.list.Of(in)
 }
 
-// listAt keeps requests about the past out of the present list's memory.
+// listAt keeps requests about the past out of the memory of gateways' outages.
 func (s *meshServer) listAt(m *moment) *problems.List {
 	if m.then != nil {
 		return &problems.List{}
@@ -94,7 +109,7 @@ func (s *meshServer) ingressStats(ctx context.Context, r *adminpb.StatRequest, m
 		g := &gateways[i]
 		out.Stats = append(out.Stats, &adminpb.Stat{
 			Namespace: g.Namespace, Name: g.Name, Cluster: string(selfOf(m.snapshot)), State: g.State, ByCallers: true,
-			Calls:     &adminpb.Calls{Number: g.Number, Errors: g.Errors, PerSecond: g.PerSecond, Took: g.Took.Buckets[:]},
+			Calls:     &adminpb.Calls{Number: g.Number, Errors: g.Errors, PerSecond: g.PerSecond(), Took: g.Waited[:]},
 			Responses: g.Responses, Rejected: g.Rejected,
 		})
 	}

@@ -31,7 +31,7 @@ type sums struct {
 	edges stat.Set
 	index *stat.Diagnosis
 
-	failing []problems.Destination
+	evidence problems.Evidence
 
 	warning string // see telemetry.Window
 }

@@ -68,14 +68,17 @@ func replacedBackends(s *world.Snapshot, h *translate.Host) []mesh.Finding {
 }
 
 // targetLookup finds the targets of a host's routes, for clients without rules of their own.
-func targetLookup(s *world.Snapshot, h *translate.Host) translate.Lookup {
+func targetLookup(s *world.Snapshot, h *translate.Host) translate.Lookup { return lookupFor(s, h, "") }
+
+// lookupFor finds them for the clients of a namespace.
+func lookupFor(s *world.Snapshot, h *translate.Host, namespace string) translate.Lookup {
 	hosts := map[mesh.Host]*translate.Host{}
 	for target := range h.Targets() {
 		hosts[target] = build.Host(s, target)
 	}
 	return func(host mesh.Host) (*translate.Host, rule.Effective) {
 		if to := hosts[host]; to != nil {
-			return to, to.For("")
+			return to, to.For(namespace)
 		}
 		return nil, rule.Effective{}
 	}

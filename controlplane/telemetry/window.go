@@ -24,6 +24,10 @@ type Window struct {
 	Heard map[mesh.ClusterName]time.Time
 	// Warning says why the counts from Prometheus may be too low; empty: it reported no reason.
 	Warning string
+
+	// For Samples: what rows is made of, and the time of step 0.
+	views []*view
+	epoch time.Time
 }
 
 // Row is what one cluster has counted of one series in the window.
@@ -109,6 +113,7 @@ func (s *Store) Around(now time.Time, d, slack time.Duration) Window {
 		asked.early, asked.late = from(d+slack), max(begin, from(slack))
 	}
 	own, others := s.own.view(asked), s.others.view(asked)
+	w.views, w.epoch = []*view{&own, &others}, s.epoch
 	w.Most = len(s.own.places) + len(s.others.places)
 	w.rows = func(yield func(*Row) bool) { _ = own.rows(yield) && others.rows(yield) }
 	return w

@@ -23,18 +23,19 @@ func checkOneWay(w hubrelay.OneWay) (out []health.Check) {
 			ID: "inbound", Status: health.Warn,
 			Message: fmt.Sprintf("one-way connection: this cluster reaches %s, which cannot reach this cluster's gateway or call its services",
 				hint.Several(names(w.Outbound), 5)),
-			Hint: "if the gateway's address has changed, run here: isthmus cluster set-gateway HOST:PORT; otherwise open the firewall for it",
+			Hint: "run 'isthmus check' there for the cause: this gateway may lack that cluster's IP family, or a firewall may block it; " +
+				"if its address has changed, run here: isthmus cluster set-gateway HOST:PORT",
 		})
 	}
 	if len(w.Inbound) > 0 {
-		unreached, first := make([]string, len(w.Inbound)), w.Inbound[0]
+		unreached, first := make([]mesh.ClusterName, len(w.Inbound)), w.Inbound[0]
 		for i, f := range w.Inbound {
-			unreached[i] = string(f.Member)
+			unreached[i] = f.Member
 		}
 		out = append(out, health.Check{
-			ID: "outbound", Status: health.Warn,
+			ID: "outbound", Status: health.Warn, Members: unreached,
 			Message: fmt.Sprintf("one-way connection: this cluster cannot reach the gateway of %s, which can reach this cluster: %.300s",
-				hint.Several(unreached, 5), strings.ReplaceAll(first.Err.Error(), "\n", "; ")),
+				hint.Several(names(unreached), 5), strings.ReplaceAll(first.Err.Error(), "\n", "; ")),
 			Hint: fmt.Sprintf("if its address has changed, run on %s: isthmus cluster set-gateway HOST:PORT, "+
 				"or here: isthmus cluster set-gateway --for %[1]s HOST:PORT; otherwise open the firewall for it", first.Member),
 		})

@@ -69,17 +69,18 @@ func checkFamilies(t *mesh.Trust, host tunnel.Host) []health.Check {
 		return nil
 	}
 	var members []string
+	var about []mesh.ClusterName
 	var lacking string
 	for _, m := range t.Members {
 		if family := host.Lacks(m.Gateways); family != "" && m.Name != t.Self {
-			members, lacking = append(members, string(m.Name)), family
+			members, about, lacking = append(members, string(m.Name)), append(about, m.Name), family
 		}
 	}
 	if len(members) == 0 {
 		return nil
 	}
 	return []health.Check{{
-		ID: "ip-family", Status: health.Warn, Hint: tunnel.FixNoPath,
+		ID: "ip-family", Status: health.Warn, Hint: tunnel.FixNoPath, Members: about, Isolates: true,
 		Message: fmt.Sprintf("this cluster has no %s, so it has no path to the gateways of %s", lacking, hint.Several(members, 5)),
 	}}
 }

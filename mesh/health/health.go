@@ -23,6 +23,8 @@ type Check struct {
 	Message, Hint string
 	// Members are the other members that a warning is about. If all of them are unreachable, it is no problem of its own.
 	Members []mesh.ClusterName
+	// Isolates is set if the warning is why Members are unreachable. Their problems then give it as the cause.
+	Isolates bool
 	// CausedBy is the ID of the check whose warning fully explains this one.
 	CausedBy string
 	// Namespace is set if the check is about one namespace, whose team may see it.

@@ -80,6 +80,17 @@ spec:
 	if c := d.call(t, "west", "wrong.shop.svc.cluster.local:9999"); c.ByCode["503"] != 1 {
 		t.Errorf("the wrong port itself: %s", c)
 	}
+	// As on Kubernetes, the agent does not probe this one, so it stays ready and its sidecar responds.
+	d.workload(t, "west", "deaf", "--name", "deaf-1", "-n", "shop", "--service", "deaf", "--port", "http:8001", "--probe", "none",
+		"--", program(t)).says(t, "runs in west")
+	eventually(t, 30*time.Second, func() string {
+		d.call(t, "west", "deaf.shop.svc.cluster.local:8001", "--count", "3")
+		if out := d.try(t, "west", "", "check").stdout; !strings.Contains(out, "sidecar could not connect to the application") {
+			return out
+		}
+		return ""
+	})
+	d.warned(t, "west", "shop/deaf-1 on port 8001")
 }
 
 func listensForItself(t, whole *testing.T, d *demo) {

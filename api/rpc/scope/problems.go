@@ -22,7 +22,8 @@ func keepProblem(v view, p *adminpb.Problem) bool {
 	p.Services = slices.DeleteFunc(p.GetServices(), func(s string) bool {
 		return !v.AllowsObject(s) && (!ownClient || strings.Contains(s, "/"))
 	})
-	switch kind, subject, _ := strings.Cut(p.GetId(), "/"); {
+	id, _, _ := strings.Cut(p.GetId(), "#")
+	switch kind, subject, _ := strings.Cut(id, "/"); {
 	case kind == "check":
 		return false
 	case kind == "cluster":

@@ -17,14 +17,17 @@ func TestProblemsNameOnlyTheViewersNamespaces(t *testing.T) {
 		{Id: "calls/9bank/secret", Summary: "secret", Cause: "secret", Next: "secret", Services: []string{"9bank/secret", "shop/cart"}},
 		{Id: "calls/shop/web", Cause: "at bank/secret", Services: []string{"shop/web", "9bank/secret"}, Clients: []string{hidden, own}},
 		{Id: "calls/api.example.com", Summary: "777", Errors: 777, Services: []string{"api.example.com"}, Clients: []string{hidden, own}},
-		{Id: "cluster/west", Errors: 777, Services: []string{"9bank/secret", "shop/pay"}},
+		{Id: "cluster/west", Errors: 777, Services: []string{"9bank/secret", "shop/pay"}, Failovers: []*adminpb.Failover{
+			{Namespace: "9bank", Name: "secret", Errors: 777}, {Namespace: "shop", Name: "pay", Clusters: []string{"east"}},
+		}},
+		{Id: "calls/api.example.com#2", Errors: 777, Services: []string{"api.example.com"}, Clients: []string{own}},
 	}}
 	view{Scope: Of("shop")}.filter(list.ProtoReflect())
 	var ids []string
 	for _, p := range list.GetItems() {
 		ids = append(ids, p.GetId())
 	}
-	if got, want := strings.Join(ids, " "), "calls/shop/cart calls/shop/web calls/api.example.com cluster/west"; got != want {
+	if got, want := strings.Join(ids, " "), "calls/shop/cart calls/shop/web calls/api.example.com cluster/west calls/api.example.com#2"; got != want {
 		t.Errorf("got %s, want %s", got, want)
 	}
 	if text := list.String(); strings.Contains(text, "secret") || strings.Contains(text, "777") || !strings.Contains(text, "shop/pay") {

@@ -90,7 +90,8 @@ var rules = map[protoreflect.FullName]rule{
 	v1 + "Party":  {plain: "cluster namespace workload principal", keep: when(maskParty)},
 	v1 + "Denial": {plain: "reason", prose: "policy"},
 
-	v1 + "Problem": {plain: "id severity summary next clients services", prose: "cause", keep: when(keepProblem)},
+	v1 + "Problem":  {plain: "id severity summary next clients services", prose: "cause", keep: when(keepProblem)},
+	v1 + "Failover": {plain: "namespace name clusters", keep: when(inNamespace[*adminpb.Failover])},
 
 	v1 + "StatResponse":  {prose: "warning"},
 	v1 + "EdgesResponse": {prose: "warning"},

@@ -3,170 +3,211 @@ package problems
 import (
 	"cmp"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
+	"time"
 
 	"isthmus.dev/isthmus/api/adminjson"
 	"isthmus.dev/isthmus/api/adminpb"
-	"isthmus.dev/isthmus/controlplane/telemetry"
+	"isthmus.dev/isthmus/controlplane/analyze"
 	"isthmus.dev/isthmus/controlplane/telemetry/stat"
-	"isthmus.dev/isthmus/federation/observe"
+	"isthmus.dev/isthmus/internal/hint"
 	"isthmus.dev/isthmus/mesh"
 	"isthmus.dev/isthmus/mesh/health"
 	"isthmus.dev/isthmus/mesh/traffic"
 )
 
-// mostClients are named in a problem.
-const mostClients = 5
+// mostNamed clients, clusters or causes are named in a problem.
+const mostNamed = 5
 
-// Destination is a service or host whose calls failed or were denied in the last minute. It is immutable.
-type Destination struct {
-	stat.Service
-	problem   *adminpb.Problem
-	diagnosis *adminpb.Diagnosis
+// effect is what one cause does to one service: directly, or through a dependency.
+type effect struct {
+	cause    cause
+	service  stat.Service
+	indirect bool
 }
 
-// harmed narrows a window to the destinations that have any failure or denial, which are usually few.
-func harmed(w telemetry.Window, reported []observe.Row) (_ telemetry.Window, found bool) {
-	names := map[stat.Service]bool{}
-	for r := range w.Rows() {
-		if r.Service != "" && (r.Denied > 0 || r.Ended() > 0 && r.Failed()) {
-			names[stat.ServiceOf(r.Service)] = true
+// calls traces each symptom to its cause, and lists the effects that are large enough.
+func (b *builder) calls() {
+	var direct, indirect []effect
+	effects, own := map[effect][]*symptom{}, map[stat.Service][]*symptom{}
+	for _, s := range b.Evidence.symptoms {
+		if s.reason == unconfirmed && b.lostAt(s.last.Add(-2 * lookBack))[s.to] == nil {
+			continue // that cluster could still report them
+		}
+		k := effect{cause{cluster: b.lostCause(s.root)}, s.service, s.root != s}
+		if k.cause.cluster == "" {
+			k.cause = cause{service: s.root.service, class: classOf(s.root.reason), scope: s.root.scope}
+		}
+		switch {
+		case effects[k] != nil:
+		case k.indirect:
+			indirect = append(indirect, k)
+		default:
+			direct = append(direct, k)
+		}
+		effects[k] = append(effects[k], s)
+		if !k.indirect && k.cause.cluster == "" && !s.denied {
+			own[s.service] = append(own[s.service], s)
 		}
 	}
-	for i := range reported {
-		names[stat.ServiceOf(reported[i].Service)] = true
-	}
-	return w.Only(func(r *telemetry.Row) bool { return names[stat.ServiceOf(r.Service)] }), len(names) > 0
-}
-
-func callsOf(r *telemetry.Row) health.Calls { return stat.CallsOf(r) }
-
-func add(a, b health.Calls) health.Calls {
-	a.Add(&b)
-	return a
-}
-
-// tally is the calls to one destination.
-type tally struct {
-	clients map[traffic.Party]health.Calls
-	denial  *adminpb.Denial // the most frequent one
-}
-
-// Failing returns the destinations in trouble. seen and reported cover the last minute.
-func Failing(seen stat.Seen, reported []observe.Row) (out []Destination) {
-	w, found := harmed(seen.Window, reported)
-	if !found {
-		return nil
-	}
-	seen.Window, seen.Reported = w, reported
-	all := map[stat.Service]*tally{}
-	count := func(to stat.Service, client traffic.Party, c health.Calls) *tally {
-		t := cmp.Or(all[to], &tally{clients: map[traffic.Party]health.Calls{}})
-		client.Principal = ""
-		all[to], t.clients[client] = t, add(t.clients[client], c)
-		return t
-	}
-	edges, _ := stat.Choice{}.Of(stat.Edges(seen, stat.ByWorkload))
-	for e := range edges {
-		t := count(e.Service, e.Source, e.Calls())
-		if causes := e.Denials.Message().GetCauses(); len(causes) > 0 && causes[0].GetNumber() > t.denial.GetNumber() {
-			t.denial = causes[0]
+	for _, k := range slices.Concat(direct, indirect) {
+		all := effects[k]
+		v := b.Evidence.judge(all)
+		if together := own[k.service]; len(together) > 0 && together[0] == all[0] {
+			v.severity = b.Evidence.judge(together).severity // several small causes must not hide a failing service
 		}
-	}
-	completeRemote(all, w.Self)
-	index := stat.NewDiagnosis(w, reported)
-	for name, t := range all {
-		if p := t.judge(name); p != nil && name.Name != "" {
-			d := Destination{name, p, index.Of(name)}
-			p.Cause = cmp.Or(p.Cause, d.cause())
-			out = append(out, d)
+		p, stillLost := b.entries[k.cause], b.lostAt(b.Now)[k.cause.cluster] != nil
+		switch {
+		case v.severity == "" && !stillLost:
+			continue
+		case k.cause.cluster != "":
+			p = b.cluster(k.cause.cluster)
+			b.failover(k.cause.cluster, k.service).Errors += v.harmed
+			p.Errors += v.harmed
+		case p == nil:
+			p = b.add(k.cause, b.describe(k.cause, all, v))
+		case !slices.Contains(p.GetServices(), nameOf(k.service)):
+			p.Services = append(p.Services, nameOf(k.service))
 		}
-	}
-	slices.SortFunc(out, func(a, b Destination) int { return cmp.Compare(a.problem.GetId(), b.problem.GetId()) })
-	return out
-}
-
-// completeRemote adds the successes of a cluster's named clients to its unnamed ones, whose failures may be theirs.
-func completeRemote(all map[stat.Service]*tally, self mesh.ClusterName) {
-	for _, t := range all {
-		for client, c := range t.clients {
-			unnamed := traffic.Party{Cluster: client.Cluster}
-			if _, found := t.clients[unnamed]; found && client != unnamed && client.Cluster != self {
-				t.clients[unnamed] = add(t.clients[unnamed], c)
-				delete(t.clients, client)
+		if v.severity == adminjson.Critical && (k.cause.cluster == "" || stillLost) {
+			p.Severity = adminjson.Critical
+		}
+		for _, client := range v.clients {
+			if len(p.GetClients()) < mostNamed && !slices.Contains(p.GetClients(), client) {
+				p.Clients = append(p.Clients, client)
 			}
 		}
 	}
 }
 
-// judge returns the destination's problem, or nil. One client is enough, however many others are served.
-func (t *tally) judge(name stat.Service) *adminpb.Problem {
-	var whole health.Calls
-	var failed, denied []traffic.Party
-	for client, c := range t.clients {
-		whole = add(whole, c)
-		// Failures that began half a minute ago concern half of the window's calls.
-		if (health.Calls{Number: c.Number / 2, Errors: c.Errors}).State() == health.Failing {
-			failed = append(failed, client)
-		} else if c.Refused() >= health.Few && (health.Calls{Number: c.Number / 2, Denied: c.Refused()}).State() == health.Denying {
-			denied = append(denied, client)
+// verdict is the weight of some symptoms of one service.
+type verdict struct {
+	severity      string // empty: they are no problem
+	harmed, calls uint64
+	clients       []string // those for which they are one, the most affected first
+}
+
+// judge applies the rule of health to the service, and to each client. One client is enough, however many others are served.
+func (e *Evidence) judge(symptoms []*symptom) (v verdict) {
+	t, denied := cmp.Or(e.tallies[symptoms[0].service], &tally{}), symptoms[0].denied
+	harmed, tcp := map[traffic.Party]uint64{}, uint64(0)
+	for _, s := range symptoms {
+		v.harmed += s.n
+		if s.tcp {
+			tcp += s.n
 		}
 	}
-	p := &adminpb.Problem{
-		Id: "calls/" + nameOf(name), Severity: adminjson.Warning, Services: []string{nameOf(name)}, Next: statCommand(name),
-		Requests: whole.Number, Errors: whole.Errors,
+	for client, calls := range t.clients {
+		n := calls.Errors
+		if denied {
+			n = count(symptoms, client)
+		} else if n > 0 {
+			n = min(n, count(symptoms, client))
+		}
+		if client.Workload == "" && client.Cluster != "" {
+			calls.Number = t.from[client.Cluster] // the failures of a cluster's unnamed clients may be those of its named ones
+		}
+		// Failures that began half a minute ago concern half of the window's calls.
+		if (health.Calls{Number: calls.Number / 2, Errors: n}).State() == health.Failing {
+			harmed[client] = n
+		}
 	}
-	clients, verb := failed, "failed"
-	switch {
-	case whole.State() == health.Failing:
-		p.Severity = adminjson.Critical
-	case len(failed) > 0 || whole.Errors >= health.Few && (health.Calls{Number: whole.Number, Errors: whole.Errors}).State() != health.Well:
-	case len(denied) > 0:
-		p.Id, p.Requests, p.Errors = "denials/"+nameOf(name), max(whole.Number, whole.Refused()), whole.Refused()
-		p.Cause, clients, verb = strings.TrimSpace("denied by "+t.denial.GetReason()+" "+t.denial.GetPolicy()), denied, "were denied"
-	default:
-		return nil
+	for _, client := range slices.SortedFunc(maps.Keys(harmed), func(a, b traffic.Party) int {
+		return cmp.Or(cmp.Compare(harmed[b], harmed[a]), cmp.Compare(clientName(a), clientName(b)))
+	}) {
+		v.clients = append(v.clients, clientName(client))
 	}
-	p.Summary = fmt.Sprintf("%d of %d calls to %s %s in the last minute", p.GetErrors(), p.GetRequests(), inWords(name), verb)
-	slices.SortFunc(clients, func(a, b traffic.Party) int {
-		x, y := t.clients[a], t.clients[b]
-		return cmp.Or(cmp.Compare(y.Errors+y.Refused(), x.Errors+x.Refused()), cmp.Compare(clientName(a), clientName(b)))
-	})
-	for _, c := range clients[:min(len(clients), mostClients)] {
-		p.Clients = append(p.Clients, clientName(c))
+	v.calls = max(t.Number, v.harmed)
+	switch state := (health.Calls{Number: v.calls, Errors: v.harmed, Excused: min(tcp, t.Excused)}).State(); {
+	case !denied && state == health.Failing:
+		v.severity = adminjson.Critical
+	case len(harmed) > 0 || !denied && v.harmed >= health.Few && state != health.Well:
+		v.severity = adminjson.Warning
 	}
+	return v
+}
+
+// count returns how many calls of the symptoms can be a client's. Either side may lack the name of the workload.
+func count(symptoms []*symptom, client traffic.Party) (n uint64) {
+	for _, s := range symptoms {
+		fits := func(a, b string) bool { return a == b || !s.denied && (a == "" || b == "") }
+		for c, more := range s.clients {
+			if c.Cluster == client.Cluster && fits(c.Namespace, client.Namespace) && fits(c.Workload, client.Workload) {
+				n += more
+			}
+		}
+	}
+	return n
+}
+
+// describe returns the entry of a cause that lies in the service of its symptoms, which are sorted by frequency.
+func (b *builder) describe(key cause, symptoms []*symptom, v verdict) *adminpb.Problem {
+	top, name, kind, verb := symptoms[0], nameOf(symptoms[0].service), "calls/", "failed"
+	if top.denied {
+		kind, verb = "denials/", "were denied"
+	}
+	p := &adminpb.Problem{Id: kind + name, Severity: v.severity, Services: []string{name}, Requests: v.calls, Errors: v.harmed}
+	p.Next = fmt.Sprintf("isthmus stat service %s -n %s --why", top.service.Name, top.service.Namespace)
+	if top.service.Namespace == "" {
+		p.Next = "isthmus edges"
+	}
+	if name == traffic.BlackHole || name == traffic.Passthrough {
+		name = "addresses outside the mesh"
+	}
+	p.Summary = fmt.Sprintf("%d of %d calls to %s %s in the last minute", v.harmed, v.calls, name, verb)
+	var causes []string
+	var start time.Time
+	places := map[string][]string{}
+	for _, s := range symptoms {
+		if s.n < top.n/10 && s.reason != stat.ReasonBlocked {
+			break
+		}
+		if start.IsZero() || !s.first.IsZero() && s.first.Before(start) {
+			start = s.first
+		}
+		text, place := b.words(s)
+		if !slices.Contains(causes, text) {
+			causes = append(causes, text)
+		}
+		if place != "" && !slices.Contains(places[text], place) {
+			places[text] = append(places[text], place)
+		}
+	}
+	for i, text := range causes {
+		slices.Sort(places[text])
+		causes[i] = strings.TrimSpace(text + " " + hint.Several(places[text], mostNamed))
+	}
+	p.Cause = strings.Join(causes[:min(len(causes), mostNamed)], "; ")
+	p.SinceUnixMs = b.list.since(key, b.Now, func() time.Time { return start })
 	return p
 }
 
-// cause describes the most frequent failure.
-func (d *Destination) cause() string {
-	if len(d.diagnosis.GetFailures()) == 0 {
-		return ""
+// words describes a symptom. The places of symptoms with one text are listed after it.
+func (b *builder) words(s *symptom) (text, place string) {
+	text = s.text
+	if s.reason == "NC" && !isPeer(b.Snapshot.Trust, s.from) {
+		namespace := slices.MinFunc(slices.Collect(maps.Keys(s.clients)), func(a, b traffic.Party) int {
+			return cmp.Compare(a.Namespace, b.Namespace)
+		}).Namespace
+		if missing := analyze.MissingDestinations(b.Snapshot, mesh.ServiceName(s.service), namespace); len(missing) > 0 {
+			return "a route has no destination:", hint.Several(missing, mostNamed)
+		}
 	}
-	f := d.diagnosis.GetFailures()[0]
-	text := f.GetCause().GetText()
-	if detail := strings.TrimSpace(f.GetCause().GetStatus() + " " + f.GetCause().GetFlags()); detail != "" {
-		text += " (" + detail + ")"
+	switch {
+	case s.reason == stat.ReasonBlocked:
+		return text + ":", s.backend.Name
+	case s.backend.Name != "":
+		text += " at " + nameOf(s.backend)
 	}
-	if f.GetBackend() != "" {
-		text += " at " + nameOf(stat.Service{Namespace: f.GetBackendNamespace(), Name: f.GetBackend()})
+	if s.to != "" {
+		text += " in"
 	}
-	if f.GetCluster() != "" {
-		text += " in " + f.GetCluster()
-	}
-	return text
+	return text, string(s.to)
 }
 
 func nameOf(s stat.Service) string { return strings.TrimPrefix(s.Namespace+"/"+s.Name, "/") }
-
-// inWords replaces the names of Envoy clusters that stand for unknown destinations.
-func inWords(s stat.Service) string {
-	if s.Namespace == "" && strings.HasSuffix(s.Name, "Cluster") {
-		return "addresses outside the mesh"
-	}
-	return nameOf(s)
-}
 
 func clientName(c traffic.Party) string {
 	switch {
@@ -176,11 +217,4 @@ func clientName(c traffic.Party) string {
 		return "clients in " + string(c.Cluster)
 	}
 	return fmt.Sprintf("%s/%s in %s", c.Namespace, c.Workload, c.Cluster)
-}
-
-func statCommand(s stat.Service) string {
-	if s.Namespace == "" {
-		return "isthmus edges"
-	}
-	return fmt.Sprintf("isthmus stat service %s -n %s --why", s.Name, s.Namespace)
 }

@@ -2,14 +2,17 @@ package problems
 
 import (
 	"cmp"
+	"fmt"
 	"maps"
 	"slices"
 	"time"
 
+	"isthmus.dev/isthmus/api/adminjson"
 	"isthmus.dev/isthmus/api/adminpb"
 	"isthmus.dev/isthmus/controlplane/telemetry"
 	"isthmus.dev/isthmus/controlplane/telemetry/stat"
 	"isthmus.dev/isthmus/controlplane/world"
+	"isthmus.dev/isthmus/mesh"
 	"isthmus.dev/isthmus/mesh/health"
 	"isthmus.dev/isthmus/mesh/traffic"
 )
@@ -32,20 +35,15 @@ type Gateway struct {
 	stat.Service
 	health.Calls
 	// State is fresh, disconnected or no route.
-	State     string
-	PerSecond float64
-	Took      traffic.Counts
-	// Responses are the HTTP requests among Number, Rejected those with a 4xx, and unrouted those for which it had no route.
-	Responses, Rejected, unrouted uint64
-	since                         time.Time
-	// misrouted are the requests whose route has no usable destination. They count at no service.
-	misrouted uint64
+	State string
+	// unrouted requests matched no route, and misrouted ones had a route without a destination. Both count at no service.
+	unrouted, misrouted uint64
 }
 
 // outage is what a gateway served before most of its responses became "no route".
 type outage struct {
-	served       uint64 // in a minute
-	since, noted time.Time
+	served uint64 // in a minute
+	noted  time.Time
 }
 
 func (g *Gateway) mostlyUnrouted() bool { return g.unrouted >= health.Few && 2*g.unrouted > g.Number }
@@ -86,12 +84,12 @@ func (l *List) Gateways(snapshot *world.Snapshot, proxies []*adminpb.Proxy, t Tr
 		if g.State != disconnected && (recent.mostlyUnrouted() || g.mostlyUnrouted()) {
 			o := before[name]
 			if now.Sub(o.noted) > time.Minute {
-				o = findOutage(name, t, now)
+				o.served = servedBefore(name, t, now)
 			}
 			o.noted = now
 			l.outages[name] = o
 			if g.lostRoutes(o.served) || recent.lostRoutes(o.served/uint64(time.Minute/glance)) {
-				g.State, g.since = noRoute, o.since
+				g.State = noRoute
 			}
 		}
 		out = append(out, *g)
@@ -99,20 +97,16 @@ func (l *List) Gateways(snapshot *world.Snapshot, proxies []*adminpb.Proxy, t Tr
 	return out
 }
 
-// findOutage goes back to the last minute in which a gateway did not mostly lack routes.
-func findOutage(name stat.Service, t Traffic, now time.Time) outage {
-	o := outage{since: now}
+// servedBefore returns the most routed requests of a minute, back to the last one in which a gateway did not mostly lack routes.
+func servedBefore(name stat.Service, t Traffic, now time.Time) (served uint64) {
 	for end := now; now.Sub(end) < time.Hour; end = end.Add(-time.Minute) {
 		g := countGateways(t.Window(end, time.Minute), map[stat.Service]string{name: ""})[name]
-		o.served = max(o.served, g.Number-g.unrouted)
-		if g.unrouted > 0 {
-			o.since = end
-		}
+		served = max(served, g.Number-g.unrouted)
 		if end != now && !g.mostlyUnrouted() {
 			break
 		}
 	}
-	return o
+	return served
 }
 
 func countGateways(w telemetry.Window, states map[stat.Service]string) map[stat.Service]*Gateway {
@@ -125,18 +119,70 @@ func countGateways(w telemetry.Window, states map[stat.Service]string) map[stat.
 		if g == nil || r.From != w.Self || r.Reporter != traffic.Source {
 			continue
 		}
-		g.Calls, g.PerSecond, g.Responses = add(g.Calls, callsOf(r)), g.PerSecond+r.PerSecond, g.Responses+r.Requests
-		g.Took.Add(r.Counts)
-		if r.Code/100 == 4 {
-			g.Rejected += r.Requests
-		}
-		switch {
-		case r.Service != "":
-		case r.Flags == "NR" || r.Route == "none" && r.Code == 404: // the translator's last route for hosts that check JWT claims
+		g.Add(new(stat.CallsOf(r)))
+		if unrouted(&r.Series) {
 			g.unrouted += r.Requests
-		case r.Failed() && r.Code != 0: // gRPC has the status 200
+		} else if misrouted(&r.Series) {
 			g.misrouted += r.Requests
 		}
 	}
 	return out
+}
+
+// unrouted includes the translator's last route for hosts that check JWT claims.
+func unrouted(s *traffic.Series) bool {
+	return s.Service == "" && (s.Flags == "NR" || s.Route == "none" && s.Code == 404)
+}
+
+func misrouted(s *traffic.Series) bool { return s.Service == "" && s.Failed() && s.Code != 0 }
+
+// gateways lists the gateways that do not serve, and returns the kinds of those that are disconnected.
+func (b *builder) gateways() map[mesh.ProxyKind]bool {
+	const noProxy, proxyStatus = "its pods are down, or cannot reach the control plane", "isthmus proxy status"
+	down := map[mesh.ProxyKind]bool{}
+	for i := range b.Gateways {
+		g, name := &b.Gateways[i], nameOf(b.Gateways[i].Service)
+		p := &adminpb.Problem{Id: "gateway/" + name, Severity: adminjson.Critical, Clients: []string{"the gateway's clients"}}
+		switch state := (health.Calls{Number: g.Number, Errors: g.misrouted}).State(); {
+		case g.State == disconnected:
+			p.Summary, p.Cause, p.Next, down[mesh.Ingress] = "gateway "+name+" has no connected proxy", noProxy, proxyStatus, true
+			b.addSince(p, time.Time{})
+		case g.State == noRoute:
+			p.Summary = fmt.Sprintf("gateway %s had no route for %d of %d requests in the last minute", name, g.unrouted, g.Number)
+			p.Cause, p.Next, p.Requests, p.Errors = "a route that it was serving was deleted or changed", "isthmus events", g.Number, g.unrouted
+			b.addSince(p, b.began(g, unrouted))
+		case g.misrouted >= health.Few && state != health.Well:
+			if state != health.Failing {
+				p.Severity = adminjson.Warning
+			}
+			p.Summary = fmt.Sprintf("%d of %d requests to gateway %s failed in the last minute", g.misrouted, g.Number, name)
+			p.Cause, p.Next = "a route leads to a Service, port or subset that does not exist", "isthmus analyze"
+			p.Requests, p.Errors = g.Number, g.misrouted
+			b.addSince(p, b.began(g, misrouted))
+		}
+	}
+	eastWest := slices.DeleteFunc(slices.Clone(b.Proxies), func(p *adminpb.Proxy) bool { return p.GetKind() != string(mesh.EastWest) })
+	if len(eastWest) > 0 && !slices.ContainsFunc(eastWest, (*adminpb.Proxy).GetConnected) {
+		down[mesh.EastWest] = true
+		b.addSince(&adminpb.Problem{
+			Id: "gateway/east-west", Severity: adminjson.Warning, Cause: noProxy, Next: proxyStatus,
+			Summary: "the east-west gateway has no connected proxy, so other clusters may not reach this one",
+		}, time.Time{})
+	}
+	return down
+}
+
+// began returns when a gateway's requests began to be harmed.
+func (b *builder) began(g *Gateway, harm func(*traffic.Series) bool) time.Time {
+	var harmed, all []telemetry.Sample
+	for r, samples := range b.Traffic.Window(b.Now, time.Hour).Samples(func(s *traffic.Series) bool {
+		return s.Reporter == traffic.Source && g.Service == stat.Service{Namespace: s.Source.Namespace, Name: s.Source.Workload}
+	}) {
+		all = append(all, samples...)
+		if harm(&r.Series) {
+			harmed = append(harmed, samples...)
+		}
+	}
+	first, _ := run(harmed, all, b.Now)
+	return first
 }

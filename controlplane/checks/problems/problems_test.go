@@ -26,12 +26,16 @@ type bed struct {
 	store    *telemetry.Store
 	reported []observe.Row
 	list     List
+	Lost     []*adminpb.Cluster
+	history  map[time.Time][]*adminpb.Cluster // Lost, by the start of each 10 s
 }
 
 func newBed() *bed {
 	b := &bed{store: telemetry.New(func() mesh.ClusterName { return "east" })}
 	b.Now, b.Snapshot, b.Traffic = time.Unix(1_800_000_000, 0), &world.Snapshot{Ready: true}, b.store
 	b.store.Heard(b.Now.Add(-time.Hour), "east")
+	b.Snapshot.Trust = &mesh.Trust{Self: "east", Members: []mesh.Member{{Name: "east"}, {Name: "north"}, {Name: "west"}}}
+	b.history = map[time.Time][]*adminpb.Cluster{}
 	return b
 }
 
@@ -54,6 +58,7 @@ func calls(client, service string, in mesh.ClusterName, code uint16, flags strin
 
 func (b *bed) pass(d time.Duration, flows ...flow) {
 	for end := b.Now.Add(d); b.Now.Before(end); b.Now = b.Now.Add(10 * time.Second) {
+		b.history[b.Now] = b.Lost
 		b.store.Heard(b.Now.Add(8*time.Second), "east")
 		for _, f := range flows {
 			counts := traffic.Counts{Requests: f.n}
@@ -65,9 +70,19 @@ func (b *bed) pass(d time.Duration, flows ...flow) {
 	}
 }
 
-func (b *bed) report() adminjson.ProblemReport {
-	b.Failing = Failing(stat.Seen{Now: b.Now, Window: b.store.Window(b.Now, time.Minute)}, b.reported)
-	return adminjson.ProblemReportOf(b.list.Of(b.Input))
+func (b *bed) report() adminjson.ProblemReport { return b.reportAt(b.Now) }
+
+func (b *bed) reportAt(now time.Time) adminjson.ProblemReport {
+	in := b.Input
+	in.Now, in.LostAt = now, func(t time.Time) []*adminpb.Cluster {
+		if t.Before(b.Now) {
+			return b.history[t.Truncate(10*time.Second)]
+		}
+		return b.Lost
+	}
+	in.Gateways = b.list.Gateways(b.Snapshot, b.Proxies, b.store, now)
+	in.Evidence = Gather(stat.Seen{Now: now, Window: b.store.Window(now, time.Minute), Reported: b.reported}, &in)
+	return adminjson.ProblemReportOf(b.list.Of(&in))
 }
 
 // want compares the list with lines of "severity id services".
@@ -130,7 +145,7 @@ func TestProblemSaysForWhomSinceWhenAndWhy(t *testing.T) {
 	began := b.Now
 	b.pass(10*time.Minute, calls("a", "web", "", 503, "UH", 5))
 	got := b.report().Items[0]
-	if got.Since == nil || got.Since.Before(began) || got.Since.After(began.Add(5*time.Minute)) {
+	if got.Since == nil || got.Since.Before(began) || got.Since.After(began.Add(15*time.Second)) {
 		t.Errorf("since %v, but it began at %v", got.Since, began.UTC())
 	}
 	want := "30 of 30 calls to shop/web failed in the last minute|shop/a in east|no healthy endpoint (503 UH)|" +

@@ -7,7 +7,21 @@ import (
 	"strings"
 
 	"isthmus.dev/isthmus/api/adminpb"
+	"isthmus.dev/isthmus/controlplane/telemetry"
+	"isthmus.dev/isthmus/mesh"
 	"isthmus.dev/isthmus/mesh/traffic"
+)
+
+// The reasons of an [adminpb.Cause] that are no response flags of Envoy.
+const (
+	ReasonServer      = "server"
+	ReasonRemote      = "remote"
+	ReasonApplication = "application"
+	ReasonProxy       = "proxy"
+	ReasonNone        = "none"
+	ReasonUnreported  = "unreported"
+	ReasonBlocked     = "blocked"
+	ReasonUnlisted    = "unlisted"
 )
 
 // meanings explains Envoy's response flags. Of several flags, the first one in this list decides.
@@ -18,7 +32,7 @@ var meanings = []struct{ flag, text string }{
 	{"UO", "the connection pool is full"},
 	{"UH", "no healthy endpoint"},
 	{"NR", "no route matches"},
-	{"NC", "the route's destination does not exist"},
+	{"NC", "the route's Service, port or subset does not exist"},
 	{"FI", "a fault was injected"},
 	{"DF", "DNS resolution failed"},
 	{"UF", "the connection to the server failed"},
@@ -37,18 +51,24 @@ var meanings = []struct{ flag, text string }{
 
 // outcome is how a call failed, according to one witness.
 type outcome struct {
-	by          witness
-	code        uint16
-	grpc, flags string
-	unsent      bool // no endpoint was chosen
+	by           witness
+	code         uint16
+	grpc, flags  string
+	reason, text string
+}
+
+// ReasonOf returns why the calls of a row failed, as far as that row alone shows it.
+func ReasonOf(r *telemetry.Row, self mesh.ClusterName) string {
+	return outcomeOf(&r.Series, witnessOf(r.Reporter, r.From == self)).reason
 }
 
 func outcomeOf(s *traffic.Series, by witness) outcome {
-	if by == summary { // its status and flags are placeholders
-		return outcome{by: by}
+	if by >= clientSummary { // its status and flags are placeholders
+		return outcome{by: by, reason: ReasonUnreported, text: "the cluster does not report the cause"}
 	}
-	inMesh := strings.Contains(string(cmp.Or(s.Backend, s.Service)), ".svc.")
-	return outcome{by, s.Code, s.GRPC, s.Flags, inMesh && s.Destination.Cluster == ""}
+	o := outcome{by: by, code: s.Code, grpc: s.GRPC, flags: s.Flags}
+	o.reason, o.text = reasonOf(s)
+	return o
 }
 
 func (o outcome) compare(p outcome) int {
@@ -56,8 +76,7 @@ func (o outcome) compare(p outcome) int {
 }
 
 func (o outcome) cause() *adminpb.Cause {
-	c := &adminpb.Cause{Flags: o.flags}
-	c.Reason, c.Text = o.reason()
+	c := &adminpb.Cause{Reason: o.reason, Text: o.text, Flags: o.flags}
 	if o.grpc != "" {
 		c.Status = "gRPC " + o.grpc
 	} else if o.code != 0 {
@@ -66,20 +85,27 @@ func (o outcome) cause() *adminpb.Cause {
 	return c
 }
 
-func (o outcome) reason() (reason, text string) {
-	flags := strings.Split(o.flags, ",")
+func reasonOf(s *traffic.Series) (reason, text string) {
+	flags := strings.Split(s.Flags, ",")
+	switch {
+	case s.Backend == traffic.BlackHole:
+		return ReasonBlocked, "REGISTRY_ONLY blocks destinations without a Service or ServiceEntry"
+	case s.Service == traffic.BlackHole:
+		return ReasonUnlisted, "no Service or ServiceEntry has the address and port"
+	case s.Reporter == traffic.Destination && slices.Contains(flags, "UF"):
+		return ReasonApplication, "the server's sidecar could not connect to the application's target port"
+	}
 	for _, m := range meanings {
 		if slices.Contains(flags, m.flag) {
 			return m.flag, m.text
 		}
 	}
+	_, _, inMesh := mesh.ParseHost(cmp.Or(s.Backend, s.Service))
 	switch {
-	case o.by == summary:
-		return "unreported", "the cluster does not report the cause"
-	case o.code == 0:
-		return "none", "no response"
-	case o.unsent:
-		return "proxy", "the client's proxy responded with an error"
+	case s.Code == 0:
+		return ReasonNone, "no response"
+	case inMesh && s.Destination.Cluster == "":
+		return ReasonProxy, "the client's proxy responded with an error"
 	}
-	return "server", "the server responded with an error"
+	return ReasonServer, "the server responded with an error"
 }

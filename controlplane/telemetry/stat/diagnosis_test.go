@@ -80,9 +80,31 @@ func TestDiagnosis(t *testing.T) {
 			stored: []diagnosedCalls{{src, "east/x", "east/a/v1", 200, "", 4}, {dst, "east/x", "east/a/v2", 503, "", 4}},
 		},
 		{
-			why:    "the server's proxy explains a plain 503",
-			stored: []diagnosedCalls{{src, "east/x", "east/a/v1", 503, "", 5}, {dst, "east/x", "east/a/v1", 503, "UF", 3}},
-			want:   []string{"3 UF east>east/v1", "2 server east>east/v1"},
+			why: "the server's proxy explains a plain 503",
+			stored: []diagnosedCalls{
+				{src, "east/x", "east/a/v1", 503, "", 5}, {dst, "east/x", "east/a/v1", 503, "UF", 3}, {dst, "east/x", "east/a/v1", 503, "", 2},
+			},
+			want: []string{"3 application east>east/v1", "2 server east>east/v1"},
+		},
+		{
+			why:    "a closed port is the cause after retries too, and while the server's report is late",
+			stored: []diagnosedCalls{{src, "east/x", "east/a/v1", 503, "URX", 9}, {dst, "east/x", "east/a/v1", 503, "UF", 4}},
+			want:   []string{"9 application east>east/v1"},
+		},
+		{
+			why:    "without the server's report, another cluster's 503 may be its sidecar's",
+			stored: []diagnosedCalls{{src, "east/x", "west/a/v1", 503, "URX", 9}},
+			want:   []string{"9 remote east>west/v1"},
+		},
+		{
+			why:    "both clusters' summaries count a failure once",
+			stored: []diagnosedCalls{{src, "north/", "west/a/", 500, "", 7}, {dst, "north/", "west/a/", 500, "", 7}},
+			want:   []string{"7 unreported north>west/"},
+		},
+		{
+			why:    "a dependency that fails in another cluster is no cause",
+			stored: []diagnosedCalls{{src, "east/x", "north/a/v1", 502, "", 9}, {src, "east/a", "east/b/v1", 500, "", 9}},
+			want:   []string{"9 server east>north/v1", "a>east/b 9/9 server false"},
 		},
 		{
 			why:    "a summary's placeholder status is no cause",

@@ -26,7 +26,8 @@ type calls struct {
 	served, reported uint64
 	took             [len(traffic.Bounds) + 1]uint64
 	outcomes         map[outcome]uint64
-	inUse            bool // see telemetry.Row.InUse
+	harmed           map[mesh.ClusterName]uint64 // the errors and denials, by the clients' cluster
+	inUse            bool                        // see telemetry.Row.InUse
 }
 
 func (x *Diagnosis) callsOf(s *traffic.Series) *calls {
@@ -35,7 +36,7 @@ func (x *Diagnosis) callsOf(s *traffic.Series) *calls {
 		x.outbound[from] = map[target]*calls{}
 	}
 	if x.outbound[from][to] == nil {
-		x.outbound[from][to] = &calls{}
+		x.outbound[from][to] = &calls{harmed: map[mesh.ClusterName]uint64{}}
 	}
 	return x.outbound[from][to]
 }
@@ -47,8 +48,10 @@ func (x *Diagnosis) addOutbound(r *telemetry.Row, by witness, self mesh.ClusterN
 	}
 	c, n := x.callsOf(&r.Series), r.Ended()
 	c.add(&calls{number: n, denied: r.Denied, took: r.Buckets, inUse: r.InUse()})
+	c.harmed[r.Source.Cluster] += r.Denied
 	if n > 0 && r.Failed() {
 		c.errors += n
+		c.harmed[r.Source.Cluster] += n
 		c.note(outcomeOf(&r.Series, by), n)
 		if by != client {
 			c.served += n
@@ -61,9 +64,10 @@ func (x *Diagnosis) addReported(r *observe.Row) {
 		return
 	}
 	c := x.callsOf(&r.Series)
-	c.note(outcomeOf(&r.Series, witnessOf(r.Reporter)), r.Requests)
+	c.note(outcomeOf(&r.Series, witnessOf(r.Reporter, true)), r.Requests)
 	if r.Reporter == traffic.Source {
 		c.reported += r.Requests
+		c.harmed[r.Source.Cluster] += r.Requests
 	}
 }
 
@@ -84,6 +88,9 @@ func (c *calls) add(o *calls) {
 	for i, n := range o.took {
 		c.took[i] += n
 	}
+	for from, n := range o.harmed {
+		c.harmed[from] += n
+	}
 	for how, n := range o.outcomes {
 		c.note(how, n)
 	}
@@ -92,6 +99,19 @@ func (c *calls) add(o *calls) {
 // failing reports whether enough calls fail or are denied to degrade a dependency.
 func (c *calls) failing() bool {
 	return health.Calls{Number: c.number, Errors: c.errors + c.denied}.State() != health.Well
+}
+
+// CanExplain reports whether some failed calls to a dependency are enough to explain a service's failures.
+func CanExplain(dependency, service uint64) bool { return dependency > 0 && 4*dependency >= service }
+
+// explain reports whether the calls fail, and do so in a cluster in which their client fails too. failed has the client's
+// failures by cluster, if it has any.
+func (c *calls) explain(failed map[mesh.ClusterName]uint64) bool {
+	found := len(failed) == 0
+	for in, n := range failed {
+		found = found || CanExplain(c.harmed[in], n)
+	}
+	return found && c.failing()
 }
 
 // dependencies returns what a service's workloads call. They are the apps that served it, and the app of its own name.
@@ -103,7 +123,7 @@ func (x *Diagnosis) dependencies(name Service) map[target]*calls {
 	for app := range apps {
 		for to, c := range x.outbound[app] {
 			if out[to] == nil {
-				out[to] = &calls{}
+				out[to] = &calls{harmed: map[mesh.ClusterName]uint64{}}
 			}
 			out[to].add(c)
 		}
@@ -112,22 +132,26 @@ func (x *Diagnosis) dependencies(name Service) map[target]*calls {
 	return out
 }
 
-// follow appends a service's dependencies, and after each failing one its own failing dependencies. It reports whether any fails.
+// follow appends a service's dependencies, and after each that explains its failures the failing ones of that. It reports whether any does.
 // visited has the same result for services that are done, and true for those in progress, so that a cycle has no deepest service.
 func (x *Diagnosis) follow(out *adminpb.Diagnosis, name Service, hops uint32, visited map[Service]bool) (failing bool) {
-	all := x.dependencies(name)
+	all, failed := x.dependencies(name), map[mesh.ClusterName]uint64{}
+	for f, n := range x.services[name].witnessed() {
+		failed[f.to] += n
+	}
 	for _, to := range slices.SortedFunc(maps.Keys(all), func(a, b target) int {
 		return cmp.Or(cmp.Compare(all[b].errors+all[b].denied, all[a].errors+all[a].denied),
 			compareNames(a.Service, b.Service), cmp.Compare(a.cluster, b.cluster))
 	}) {
 		c := all[to]
-		failing = failing || c.failing()
+		explains := c.explain(failed)
+		failing = failing || explains
 		if hops > 1 && !c.failing() || len(out.Dependencies) == maxRows {
 			continue
 		}
 		d := c.message(name, to, hops)
 		out.Dependencies = append(out.Dependencies, d)
-		if !c.failing() {
+		if !explains {
 			continue
 		}
 		if _, known := visited[to.Service]; !known {

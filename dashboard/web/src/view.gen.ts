@@ -246,6 +246,16 @@ export interface Explanation {
     warning: string;
 }
 
+// From adminjson/problem.go
+export interface Failover {
+    namespace: string;
+    name: string;
+    clusters: string[];
+    requests: number;
+    errors: number;
+    noEndpoints: boolean;
+}
+
 // From view/federation.go
 export interface Federation {
     name: string;
@@ -515,6 +525,7 @@ export interface Problem {
     services: ProblemService[];
     requests: number;
     errors: number;
+    failovers: Failover[];
 }
 
 // From adminjson/problem.go

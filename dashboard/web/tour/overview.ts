@@ -33,7 +33,7 @@ const scenarios: Scenario[] = [
   { name: 'gateway-rollout', fault: ['demo', 'fault', 'restart', 'north/gateway'] },
   { name: 'link-cut', fault: ['demo', 'fault', 'cut', 'west'], repair: ['demo', 'fault', 'restore', 'west'], harms: ['ledger'], lost: 'west', why: /west is (unreachable|dead)/ },
   { name: 'healed' },
-  { name: 'killed-cluster', fault: ['demo', 'fault', 'kill', 'north'], repair: ['demo', 'fault', 'restore', 'north'], lost: 'north', why: /north is (unreachable|dead)/ },
+  { name: 'killed-cluster', fault: ['demo', 'fault', 'kill', 'north'], repair: ['demo', 'fault', 'restore', 'north'], lost: 'north', why: /north is (unreachable|dead).*shop\/reviews served by \w+/s },
   {
     name: 'denied-client', fault: ['--cluster', 'east', 'apply', '-f', denial], called: ['storefront'], harms: ['storefront'],
     why: /denied by authorization.* shop\/no-callers\s+Clients\s+shop\/caller\S* in east/,

@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"isthmus.dev/isthmus/internal/hint"
+	"isthmus.dev/isthmus/mesh"
 	"isthmus.dev/isthmus/mesh/health"
 )
 
@@ -24,6 +25,7 @@ func (s *Service) Checks() []health.Check {
 		})
 	}
 	var overrides, silent []string
+	var about []mesh.ClusterName
 	var failure error
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -35,12 +37,12 @@ func (s *Service) Checks() []health.Check {
 		case e.Source == override:
 			overrides = append(overrides, fmt.Sprintf("%s (%s)", m.Name, e.Gateways))
 		case p != nil && p.failure != nil && p.announced.current(doc, m) && join(p.announced.gateways) != s.table.inUse(doc, m):
-			silent, failure = append(silent, string(m.Name)), cmp.Or(failure, p.failure)
+			silent, about, failure = append(silent, string(m.Name)), append(about, m.Name), cmp.Or(failure, p.failure)
 		}
 	}
 	if len(silent) > 0 {
 		out = append(out, health.Check{
-			ID: "gateway-announced", Status: health.Warn,
+			ID: "gateway-announced", Status: health.Warn, Members: about, Isolates: true,
 			Message: fmt.Sprintf("announced gateway addresses of %s do not respond and are not in use: %s", hint.Several(silent, 3),
 				oneLine(failure)),
 			Hint: "check that cluster's load balancer and firewall, or correct its address there with: isthmus cluster set-gateway HOST:PORT",

@@ -52,9 +52,9 @@ function Entry({ of: p }: { of: Problem }): JSX.Element {
       </p>
       <dl>
         {fact(t('likelyCause'), p.cause)}
-        {fact(t('failedCalls'), p.kind === 'cluster' && p.errors > 0 && t('shareOf', { n: whole(p.errors, language.value), all: whole(p.requests, language.value) }))}
+        {fact(t('failedCalls'), p.failovers.length > 0 && (p.errors > 0 ? t('shareOf', { n: whole(p.errors, language.value), all: whole(p.requests, language.value) }) : t('noneFailed')))}
         {fact(t('callers'), p.clients.join(', '))}
-        {fact(t('services'), p.services.length > 0 && <Named services={p.services} />)}
+        {fact(t('services'), p.services.length > 0 && <Named of={p} />)}
         {fact(t('fix'), p.hint)}
         {fact(t('nextStep'), p.next && <Command text={withFlags(p.next.split(' '))} label="" />)}
       </dl>
@@ -62,13 +62,27 @@ function Entry({ of: p }: { of: Problem }): JSX.Element {
   )
 }
 
-function Named({ services }: Pick<Problem, 'services'>): JSX.Element {
+/** Named lists a problem's services. Those of a lost cluster get a line each, with what became of their traffic. */
+function Named({ of: { services, failovers } }: { of: Problem }): JSX.Element {
   const [all, showAll] = useState(false)
   return (
-    <span class="named">
-      {(all ? services : services.slice(0, mostServices)).map(({ namespace, name }) => (namespace
-        ? <Link key={namespace + '/' + name} to={{ page: 'service', namespace, name }}>{namespace}/{name}</Link> : <span key={name}>{hostName(name)}</span>))}
+    <span class={'named' + (failovers.length > 0 ? ' failovers' : '')}>
+      {(all ? services : services.slice(0, mostServices)).map(({ namespace, name }) => {
+        const failover = failovers.find((f) => f.namespace === namespace && f.name === name)
+        return (
+          <span key={namespace + '/' + name}>
+            {namespace ? <Link to={{ page: 'service', namespace, name }}>{namespace}/{name}</Link> : hostName(name)}
+            {failover && <> <span class={failover.errors > 0 || failover.noEndpoints ? 'bad' : 'quiet'}>{outcome(failover)}</span></>}
+          </span>
+        )
+      })}
       {!all && services.length > mostServices && <button type="button" onClick={() => showAll(true)}>{t('andMore', { n: whole(services.length, language.value) })}</button>}
     </span>
   )
+}
+
+function outcome(f: Problem['failovers'][number]): string {
+  const counts = { n: whole(f.errors, language.value), all: whole(f.requests, language.value) }
+  const where = f.noEndpoints ? t('noOtherCluster') : f.clusters.length > 0 && t('servedBy', { names: f.clusters.join(', ') })
+  return [where, t(f.errors > 0 ? 'someCallsFailed' : f.requests > 0 ? 'callCount' : 'noRecentCalls', counts)].filter(Boolean).join(' · ')
 }
