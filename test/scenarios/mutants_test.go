@@ -99,7 +99,7 @@ func TestMutants(t *testing.T) {
 			t.Parallel()
 			cfg := configure(t, m.scenario)
 			cfg.Deadline /= 3
-			cfg.Patient = slices.Contains(m.laws, string(oracle.Cleared)) || slices.Contains(m.laws, string(oracle.Listed))
+			cfg.AllClear = slices.Contains(m.laws, string(oracle.Cleared))
 			t.Run("mutant", func(t *testing.T) {
 				broken := cfg
 				broken.Bin = m.build(t)

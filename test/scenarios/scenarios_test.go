@@ -127,7 +127,7 @@ func play(t *testing.T, s *scenario.Scenario, replay string, reduce time.Duratio
 		t.Fatal(err)
 	}
 	cfg := configure(t, s)
-	cfg.Logs, cfg.Patient = dir, !strings.HasPrefix(t.Name(), "TestFixed/") // CI has no time for the waits
+	cfg.Logs, cfg.AllClear = dir, !strings.HasPrefix(t.Name(), "TestFixed/") // CI has no time for the wait
 	t.Logf("scenario:\n%s", s.YAML())
 	var violations []oracle.Violation
 	t.Run("run", func(t *testing.T) { violations = run.Run(t, cfg, s) })
@@ -151,7 +151,7 @@ func play(t *testing.T, s *scenario.Scenario, replay string, reduce time.Duratio
 func shrink(t *testing.T, cfg run.Config, s *scenario.Scenario, v oracle.Violation, limit time.Duration) *scenario.Scenario {
 	same := func(o oracle.Violation) bool { return o.Law == v.Law && o.Flow.Name == v.Flow.Name }
 	cfg.Logs, cfg.Stop, cfg.Deadline = "", same, cfg.Deadline/2
-	cfg.Patient = v.Law == oracle.Cleared || v.Law == oracle.Listed
+	cfg.AllClear = v.Law == oracle.Cleared
 	fails := func(s *scenario.Scenario) (failed bool) {
 		t.Run("reduce", func(t *testing.T) { failed = slices.ContainsFunc(run.Run(t, cfg, s), same) })
 		return failed

@@ -19,8 +19,21 @@ const (
 )
 
 type listed struct {
-	Kind, Summary string
-	Services      []struct{ Namespace, Name string }
+	Kind, Summary       string
+	Services, Failovers []destination
+}
+
+type destination struct {
+	Namespace, Name string
+	Errors          int
+}
+
+// harmed returns the destinations whose calls fail. A lost cluster's entry also names the services that have failed over.
+func (p listed) harmed() []destination {
+	if p.Kind == "cluster" {
+		return scenario.Filter(p.Failovers, func(d destination) bool { return d.Errors > 0 })
+	}
+	return p.Services
 }
 
 func (r *runner) problems(cluster string) ([]listed, error) {
@@ -47,7 +60,7 @@ func (r *runner) awaitProblems() {
 			continue
 		}
 		to, expected := r.state.Service(f.To), oracle.Expect(r.state, f)
-		for end := time.Now().Add(patience); r.Patient && expected.Verdict == oracle.Down && time.Now().Before(end); {
+		for end := time.Now().Add(patience); expected.Verdict == oracle.Down && time.Now().Before(end); {
 			if r.load.failing(f, 0) != "" || r.load.servedLately(f) {
 				break
 			}
@@ -59,16 +72,11 @@ func (r *runner) awaitProblems() {
 				return ""
 			}
 			all, err := r.problems(cluster)
-			// The server's sidecar counts a denial, and an evicted cluster cannot query the others. Its list must name the cause instead.
-			uncounted := r.state.Evicted[cluster] && strings.Contains(example, "RBAC: access denied")
 			for _, p := range all {
-				if uncounted && strings.Contains(p.Summary, "this cluster is cut off") {
-					return ""
-				}
 				if p.Kind == "gateway" && f.From == scenario.Ingress { // its routes without a destination count at no service
 					return ""
 				}
-				for _, s := range p.Services {
+				for _, s := range p.harmed() {
 					if s.Namespace == to.Namespace && s.Name == to.Name || s.Name == to.Host(f.By) {
 						return ""
 					}

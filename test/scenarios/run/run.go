@@ -38,8 +38,8 @@ type Config struct {
 	Logs string
 	// Deadline is how long the mesh may take to meet an expectation.
 	Deadline time.Duration
-	// Patient adds the slow checks of the list of problems: it waits for hung calls to fail, and at the end for the list to empty.
-	Patient bool
+	// AllClear adds a wait of up to two minutes at the end, for the list of problems to empty.
+	AllClear bool
 	// Known reports whether a violation is expected. It is also asked beforehand, with no Detail, to save the wait.
 	Known func(oracle.Violation) bool
 	// Stop reports whether a violation ends the run.
@@ -113,7 +113,7 @@ func Run(t *testing.T, cfg Config, s *scenario.Scenario) []oracle.Violation {
 	if ok && !r.Older {
 		r.compareEdges()
 	}
-	if ok && r.Patient {
+	if ok && r.AllClear {
 		r.awaitAllClear()
 	}
 	if n := plaintext(); n > 0 {
