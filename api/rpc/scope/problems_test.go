@@ -27,7 +27,8 @@ func TestProblemsNameOnlyTheViewersNamespaces(t *testing.T) {
 	for _, p := range list.GetItems() {
 		ids = append(ids, p.GetId())
 	}
-	if got, want := strings.Join(ids, " "), "calls/shop/cart calls/shop/web calls/api.example.com cluster/west calls/api.example.com#2"; got != want {
+	const want = "calls/shop/cart calls/shop/web calls/api.example.com cluster/west calls/api.example.com#2"
+	if got := strings.Join(ids, " "); got != want {
 		t.Errorf("got %s, want %s", got, want)
 	}
 	if text := list.String(); strings.Contains(text, "secret") || strings.Contains(text, "777") || !strings.Contains(text, "shop/pay") {

@@ -44,7 +44,7 @@ func (b *bed) wantCauses(t *testing.T, want ...string) {
 }
 
 func TestEachCauseHasItsOwnEntry(t *testing.T) {
-	ok := calls("a", "web", "east", 200, "", 100)
+	ok, forbidden := calls("a", "web", "east", 200, "", 100), calls("b", "web", "east", 403, "", 9)
 	blocked := func(address mesh.Host) flow {
 		f := calls("a", "", "", 0, "UH", 1)
 		f.Service, f.Backend = address, traffic.BlackHole
@@ -55,7 +55,7 @@ func TestEachCauseHasItsOwnEntry(t *testing.T) {
 		want  []string
 	}{
 		"errors do not hide a denial": {
-			[]flow{ok, calls("a", "web", "east", 500, "", 3), calls("b", "web", "east", 403, "", 9), deniedBy("shop/night", calls("b", "web", "east", 0, "", 9))},
+			[]flow{ok, calls("a", "web", "east", 500, "", 3), forbidden, deniedBy("shop/night", forbidden)},
 			[]string{
 				"warning 54 denied by authorization shop/night in east: shop/b in east",
 				"warning 18 the server responded with an error (500) in east: shop/a in east",
@@ -63,7 +63,10 @@ func TestEachCauseHasItsOwnEntry(t *testing.T) {
 		},
 		"each cause has its own clients": {
 			[]flow{calls("a", "web", "east", 500, "", 5), calls("b", "web", "", 503, "FI", 2)},
-			[]string{"critical 30 the server responded with an error (500) in east: shop/a in east", "critical 12 a fault was injected (503 FI): shop/b in east"},
+			[]string{
+				"critical 30 the server responded with an error (500) in east: shop/a in east",
+				"critical 12 a fault was injected (503 FI): shop/b in east",
+			},
 		},
 		"one cause in two clusters is one entry": {
 			[]flow{calls("a", "web", "east", 500, "", 5), calls("a", "web", "west", 500, "", 5)},
@@ -78,7 +81,8 @@ func TestEachCauseHasItsOwnEntry(t *testing.T) {
 		},
 		"blocked addresses are one entry": {
 			[]flow{blocked("192.0.2.1_80"), blocked("2001-db8--1_443")},
-			[]string{"critical 12 REGISTRY_ONLY blocks destinations without a Service or ServiceEntry: 192.0.2.1:80, [2001:db8::1]:443: shop/a in east"},
+			[]string{"critical 12 REGISTRY_ONLY blocks destinations without a Service or ServiceEntry: " +
+				"192.0.2.1:80, [2001:db8::1]:443: shop/a in east"},
 		},
 	} {
 		t.Run(why, func(t *testing.T) {
