@@ -59,6 +59,9 @@ func (d *demo) comparePrediction(t *testing.T, file string, clusters []string, w
 		for _, denial := range d.whatIfFile(t, "east", file).Denials {
 			client := strings.Replace(denial.Client, "."+d.doc.Federation+"/ns/shop/sa", "", 1)
 			row := denial.Cluster + ": " + client
+			if strings.HasPrefix(client, "shop/") { // outbound traffic
+				row += " to " + denial.Destination
+			}
 			if denial.Extent == "all" && slices.ContainsFunc(probes, func(p probe) bool { return p.row == row }) {
 				predicted = append(predicted, row)
 			}
@@ -135,20 +138,24 @@ func TestWhatIfPredictsDeniedClients(t *testing.T) {
 
 	t.Run("REGISTRY_ONLY", func(t *testing.T) {
 		const file = "{apiVersion: networking.istio.io/v1, kind: Sidecar, metadata: {name: closed, namespace: shop}," +
-			" spec: {outboundTrafficPolicy: {mode: REGISTRY_ONLY}}}"
+			" spec: {outboundTrafficPolicy: {mode: REGISTRY_ONLY}, egress: [{hosts: [./ratings" + domain + "]}]}}"
 		d.apply(t, "east", security("PeerAuthentication", "shop", "mode", "{mtls: {mode: PERMISSIVE}}"))
 		d.isthmus(t, "east", "delete", "AuthorizationPolicy", "least", "-n", "shop")
 		pod := podAddress(t, d, "east", "ratings-1") + ":8080"
 		eventually(t, time.Minute, func() string {
 			d.call(t, "east", pod+"/", "--count", "4")
 			got := d.whatIfFile(t, "east", file)
-			if len(got.Denials) != 1 || !slices.Contains(got.Denials[0].Addresses, pod) {
-				return fmt.Sprintf("want %s in %+v", pod, got)
+			for _, denial := range got.Denials {
+				if slices.Contains(denial.Addresses, pod) {
+					return ""
+				}
 			}
-			return ""
+			return fmt.Sprintf("want %s in %+v", pod, got)
 		})
-		d.comparePrediction(t, file, []string{"east"}, 1,
-			probe{row: "east: shop/caller-v1", from: "east", to: pod + "/"}, as("east", "east", "caller", "ratings"+domain))
+		d.comparePrediction(t, file, []string{"east"}, 2,
+			probe{row: "east: shop/caller-v1 to passthrough", from: "east", to: pod + "/"},
+			probe{row: "east: shop/caller-v1 to reviews" + domain, from: "east", to: "reviews" + domain},
+			probe{row: "east: shop/caller-v1 to ratings" + domain, from: "east", to: "ratings" + domain})
 	})
 }
 

@@ -130,7 +130,7 @@ var rules = map[protoreflect.FullName]rule{
 	v1 + "ForecastPeriod": {plain: "cluster", keep: when(keepPeriod)},
 	v1 + "ForecastNote":   {plain: "cluster namespace code", prose: "text", keep: when(inNamespace[*adminpb.ForecastNote])},
 	v1 + "ForecastDenial": { // its client is an identity, or a workload of the same namespace
-		plain: "cluster namespace client destination addresses extent", prose: "reason", keep: when(inNamespace[*adminpb.ForecastDenial]),
+		plain: "cluster namespace client addresses extent", prose: "destination reason", keep: when(inNamespace[*adminpb.ForecastDenial]),
 	},
 
 	v1 + "ClusterChanges":                {plain: "cluster"},

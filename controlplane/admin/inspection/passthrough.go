@@ -10,6 +10,7 @@ import (
 	"isthmus.dev/isthmus/api/workloadpb"
 	"isthmus.dev/isthmus/config"
 	"isthmus.dev/isthmus/controlplane/explain"
+	"isthmus.dev/isthmus/controlplane/explain/forecast"
 	"isthmus.dev/isthmus/controlplane/telemetry"
 	"isthmus.dev/isthmus/controlplane/translate"
 	"isthmus.dev/isthmus/mesh"
@@ -46,27 +47,45 @@ func (h envoyHosts) passthrough() (out []netip.AddrPort) {
 	return out
 }
 
+// restricts reports whether the files have an object that applies to the outbound traffic of a namespace.
+func (p *preview) restricts(namespace string) bool {
+	return slices.ContainsFunc(p.outbound, func(o mesh.ObjectName) bool {
+		return o.Namespace == namespace || o.Kind == config.KindMeshSettings || p.After.Snapshot.IsRoot(o.Namespace)
+	})
+}
+
+// judgeHidden adds this cluster's workloads that call a known host which they could no longer reach, as when a Sidecar omits it.
+func (p *preview) judgeHidden(w telemetry.Window) {
+	w = w.Only(func(row *telemetry.Row) bool { return row.Service != translate.Passthrough && p.restricts(row.Source.Namespace) })
+	for i, calls := range forecast.Busiest(w, p.self) {
+		if i >= maxChecks/2 {
+			p.note(p.self, calls.Namespace, noteTooMany, calls.Workload)
+		} else if call, running := calls.Question(p.Before); running && p.blocks(call) {
+			p.out.Denials = append(p.out.Denials, &adminpb.ForecastDenial{
+				Cluster: string(p.self), Namespace: calls.Namespace, Client: calls.Namespace + "/" + calls.Workload, Destination: string(calls.Host),
+				Calls: max(calls.Number, 1), Extent: extentAll, Reason: "its sidecar would have no route to this host",
+			})
+		}
+	}
+}
+
 // judgePassthrough adds this cluster's workloads whose connections to unknown destinations REGISTRY_ONLY would block.
 func (p *preview) judgePassthrough(ctx context.Context, s *Server, w telemetry.Window) {
-	covered := func(namespace string) bool {
-		return slices.ContainsFunc(p.outbound, func(o mesh.ObjectName) bool {
-			return o.Namespace == namespace || o.Kind == config.KindMeshSettings || p.After.Snapshot.IsRoot(o.Namespace)
-		})
-	}
 	calls := map[workloadName]uint64{}
 	for row := range w.Rows() {
 		passed := row.From == p.self && row.Reporter == traffic.Source && row.Service == translate.Passthrough
-		if passed && row.InUse() && covered(row.Source.Namespace) {
+		if passed && row.InUse() && p.restricts(row.Source.Namespace) {
 			calls[workloadName{row.Source.Namespace, row.Source.Workload}] += max(row.Requests, row.Opened, row.PeakOpen)
 		}
 	}
-	workloads, online := workloadsOf(p.Before.Snapshot, covered), connected(s.Proxies())
+	workloads, online := workloadsOf(p.Before.Snapshot, p.restricts), connected(s.Proxies())
 	var blocked []*mesh.Workload
 	for _, name := range slices.SortedFunc(maps.Keys(calls), workloadName.compare) {
 		if len(workloads[name]) == 0 {
 			p.note(p.self, name.namespace, noteGone, name.name)
 		}
-		if i := slices.IndexFunc(workloads[name], func(w *mesh.Workload) bool { return p.blocks(w, anyDestination) }); i >= 0 {
+		closed := func(w *mesh.Workload) bool { return !w.Bare && p.blocks(dial(w, anyDestination)) }
+		if i := slices.IndexFunc(workloads[name], closed); i >= 0 {
 			blocked = append(blocked, workloads[name][i])
 		}
 	}
@@ -85,7 +104,7 @@ func (p *preview) judgePassthrough(ctx context.Context, s *Server, w telemetry.W
 			d.Extent, d.Reason = extentSome, "destinations that no ServiceEntry covers, because "+d.Reason
 		}
 		for _, to := range hosts[instance].passthrough() {
-			if len(d.Addresses) < maxNames && p.blocks(instance, to) {
+			if len(d.Addresses) < maxNames && p.blocks(dial(instance, to)) {
 				d.Addresses = union(d.Addresses, to.String())
 			}
 		}
@@ -94,11 +113,15 @@ func (p *preview) judgePassthrough(ctx context.Context, s *Server, w telemetry.W
 	}
 }
 
-// blocks reports whether an instance reaches an address before the change, and not after it.
-func (p *preview) blocks(w *mesh.Workload, to netip.AddrPort) bool {
-	reaches := func(m explain.Mesh) bool {
-		answer, err := explain.Explain(m, explain.Call{From: w.Name.String(), Host: to.Addr().String(), Port: uint32(to.Port())})
-		return err == nil && answer.Verdict == explain.Forwarded
+func dial(from *mesh.Workload, to netip.AddrPort) explain.Call {
+	return explain.Call{From: from.Name.String(), Host: to.Addr().String(), Port: uint32(to.Port())}
+}
+
+// blocks reports whether a call has a route before the change, and none after it.
+func (p *preview) blocks(call explain.Call) bool {
+	routed := func(m explain.Mesh) bool {
+		answer, err := explain.Explain(m, call)
+		return err == nil && answer.Verdict != explain.NoRoute
 	}
-	return !w.Bare && reaches(p.Before) && !reaches(p.After)
+	return routed(p.Before) && !routed(p.After)
 }

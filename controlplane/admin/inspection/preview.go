@@ -80,6 +80,7 @@ func (s *Server) Preview(ctx context.Context, proposal Proposal) (*adminpb.Acces
 	p.out.Periods = []*adminpb.ForecastPeriod{{Cluster: string(p.self), SpanMs: window.Span.Milliseconds()}}
 	p.judgeLocal(workloads, seen, connected(s.Proxies()))
 	p.judgePassthrough(ctx, s, window)
+	p.judgeHidden(window)
 	p.judgeExporters(ctx, s)
 	return p.result(), nil
 }
@@ -95,7 +96,11 @@ func (p *preview) read() error {
 		for _, o := range objects {
 			switch o.Kind {
 			case config.KindAuthorizationPolicy, config.KindPeerAuthentication, config.KindRequestAuthentication:
-				access := o.Value.(*rule.Object).Access
+				compiled, _ := o.Value.(*rule.Object)
+				if compiled == nil || compiled.Access == nil { // it has no effect
+					break
+				}
+				access := compiled.Access
 				p.policies[o.ID().String()] = access
 				if access.Effect == rule.DryRunAdmit || access.Effect == rule.DryRunRefuse {
 					p.out.DryRuns = union(p.out.DryRuns, o.ID().String())
