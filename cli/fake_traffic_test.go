@@ -28,6 +28,15 @@ func (f *fake) Stat(_ context.Context, request *adminpb.StatRequest) (*adminpb.S
 			}},
 		}}, nil
 	}
+	if request.GetName() == "vault" {
+		cause := func(workload, policy string, n uint64) []*adminpb.Denial {
+			return []*adminpb.Denial{{Source: &adminpb.Party{Cluster: "east", Workload: workload}, Reason: "authorization", Policy: policy, Number: n}}
+		}
+		return &adminpb.StatResponse{SpanMs: 60_000, Stats: []*adminpb.Stat{{
+			Namespace: "shop", Name: "vault", Cluster: "west", Calls: &adminpb.Calls{Number: 100}, State: "fresh",
+			Denials: &adminpb.Denials{Denied: 50, Causes: cause("batch", "shop/closed", 50), WouldDeny: 30, DryRun: cause("web", "shop/trial", 30)},
+		}}}, nil
+	}
 	if request.GetKind() == "route" {
 		return &adminpb.StatResponse{SpanMs: 60_000, Stats: []*adminpb.Stat{
 			{Namespace: "shop", Name: "reviews", Cluster: "west", Object: "VirtualService shop/reviews", Rule: "canary", Calls: &adminpb.Calls{Number: 100, Errors: 1, PerSecond: 1.7, Took: took(100)}, ByCallers: true, State: "fresh"},

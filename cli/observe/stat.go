@@ -240,6 +240,9 @@ func docOfStat(kind string, s *adminpb.Stat, seconds float64) statDoc {
 	doc.Requests, doc.Errors, doc.Attempts, doc.AgeSeconds = &calls.Number, &calls.Errors, &calls.Attempts, &s.AgeSeconds
 	if kind == "route" || kind == "gateway" {
 		doc.Attempts = nil // of these nobody counts them
+		if s.GetDenials() != nil {
+			doc.deniedDoc = docOfDenials(s.GetDenials())
+		}
 	} else {
 		doc.deniedDoc, doc.sessionsDoc = docOfDenials(s.GetDenials()), docOfSessions(&calls)
 	}

@@ -82,7 +82,14 @@ func (s *meshServer) Stat(ctx context.Context, r *adminpb.StatRequest) (*adminpb
 	case stat.Rules:
 		return m.marked(s.routeStats(r, m, window)), nil
 	case "ingress":
-		return s.ingressStats(ctx, r, m)
+		out, err := s.ingressStats(ctx, r, m)
+		if len(out.GetStats()) > 0 {
+			denied := stat.DenialsByClient(m.traffic.Window(m.now(), usualWindow))
+			for _, g := range out.GetStats() {
+				g.Denials = denied[stat.Service{Namespace: g.GetNamespace(), Name: g.GetName()}].Message()
+			}
+		}
+		return out, err
 	case stat.Passings:
 		return m.marked(s.gatewayStats(ctx, r, m, window)), nil
 	}
@@ -286,8 +293,8 @@ func (s *meshServer) Edges(r *adminpb.EdgesRequest, stream grpc.ServerStreamingS
 		}
 		out.Edges = append(out.Edges, &adminpb.Edge{
 			Source: party(e.Source), Destination: party(e.Destination), ServiceNamespace: e.Service.Namespace, Service: e.Service.Name,
-			Protocol: string(e.Protocol), Mtls: e.MTLS, Callers: adminjson.CallsMessage(e.Callers), Servers: adminjson.CallsMessage(e.Servers), Lost: e.Lost, AgeSeconds: e.Age.Seconds(),
-			Denials: e.Denials.Message(), ByServers: e.ByServers && e.Callers != nil,
+			Protocol: string(e.Protocol), Mtls: e.MTLS, Lost: e.Lost, AgeSeconds: e.Age.Seconds(), Denials: e.Denials.Message(),
+			Callers: adminjson.CallsMessage(e.Callers), Servers: adminjson.CallsMessage(e.Servers), ByServers: e.ByServers && e.Callers != nil,
 		})
 	}
 	return stream.Send(out)

@@ -195,3 +195,24 @@ func TestRemoteClientsRetriesHideErrors(t *testing.T) {
 	each, _ := verdicts(t, later(store))
 	wantLines(t, "edges", each, "west/web>v1 10 calls, 0 errors, 0 denied, 0 dry: well")
 }
+
+func TestRoutesAndClientsHaveTheirDenials(t *testing.T) {
+	store := eastStore()
+	for route, codes := range map[string]map[uint16]uint64{"admin": {403: 6}, "public": {200: 20, 404: 5}, "": {403: 2}} {
+		for code, n := range codes {
+			store.Add(begin, "east", traffic.Series{
+				Source: party("east/shop/web"), Destination: party("west/shop/v1"), Service: reviews, Protocol: mesh.HTTP, Code: code, Route: route,
+			}, traffic.Counts{Requests: n})
+		}
+	}
+	denyAt(store, "west", "east/shop/web", traffic.Counts{Denied: 8})
+	denyAt(store, "west", "north/shop/web", traffic.Counts{Denied: 100})
+	var got []string
+	for _, r := range Routes(later(store), "east", func(r Ruled) Rule { return Rule{Name: r.Route} }, nil) {
+		got = append(got, r.Rule.Name+" "+verdict(*r.Calls))
+	}
+	wantLines(t, "routes", got, "admin 6 calls, 0 errors, 6 denied, 0 dry: denying", "public 25 calls, 0 errors, 0 denied, 0 dry: well")
+	if n := DenialsByClient(later(store).Window)[Service{"shop", "web"}].Message().GetDenied(); n != 8 {
+		t.Errorf("the client has %d denials, want 8", n)
+	}
+}

@@ -85,6 +85,24 @@ func (s DenialSum) Message() *adminpb.Denials {
 	return out
 }
 
+// addRow adds the denials of a row, and returns the sum, which may be new.
+func (s DenialSum) addRow(r *telemetry.Row) DenialSum {
+	client := r.Source
+	client.App, client.Version = "", ""
+	return s.plus(denialKey{client, r.Denial, false}, r.Denied).plus(denialKey{client, r.Denial, true}, r.WouldDeny)
+}
+
+// DenialsByClient returns the denied requests of each workload in this cluster, wherever they were denied.
+func DenialsByClient(w telemetry.Window) map[Service]DenialSum {
+	out := map[Service]DenialSum{}
+	for r := range w.Rows() {
+		if client := (Service{r.Source.Namespace, r.Source.Workload}); r.Denial.Reason != "" && r.Source.Cluster == w.Self {
+			out[client] = out[client].addRow(r)
+		}
+	}
+	return out
+}
+
 // clientKey is an identity's calls to one service in one cluster.
 type clientKey struct {
 	principal string

@@ -2,6 +2,7 @@ package stat
 
 import (
 	"cmp"
+	"math"
 	"slices"
 
 	"isthmus.dev/isthmus/mesh"
@@ -49,11 +50,45 @@ func Routes(s Seen, self mesh.ClusterName, by func(Ruled) Rule, known []Rule) []
 		}
 		return r
 	}
+	// A server does not know the route. Its denials are shared among a client's routes by the responses that look like them.
+	type calls struct {
+		client end
+		to     road
+	}
+	denied, suspects := map[calls]DenialSum{}, map[calls]map[*Route]uint64{} // the nil Route has requests that no rule took
 	for r := range s.Window.Rows() {
-		if r.Reporter != traffic.Source || r.Route == "" || r.From != self {
+		of := calls{endOf(&r.Source), road{to: r.Destination.Cluster, service: ServiceOf(r.Service)}}
+		if r.Denied > 0 {
+			denied[of] = denied[of].addRow(r)
+		}
+		if r.Reporter != traffic.Source || r.From != self {
 			continue
 		}
-		row(key{by(Ruled{r.Service, r.Source.Namespace, r.Route}), r.Destination.Cluster}).Calls.Add(new(CallsOf(r)))
+		var route *Route
+		if r.Route != "" {
+			route = row(key{by(Ruled{r.Service, r.Source.Namespace, r.Route}), r.Destination.Cluster})
+			route.Calls.Add(new(CallsOf(r)))
+		}
+		if suspect(&r.Series) && r.Requests > 0 {
+			if suspects[of] == nil {
+				suspects[of] = map[*Route]uint64{}
+			}
+			suspects[of][route] += r.Requests
+		}
+	}
+	for of, routes := range suspects {
+		var all uint64
+		for _, n := range routes {
+			all += n
+		}
+		delete(routes, nil)
+		for route, n := range routes {
+			for k, total := range denied[of] {
+				if !k.dryRun {
+					route.Denials = route.Denials.plus(k, uint64(math.Round(float64(min(total, all))*float64(n)/float64(all))))
+				}
+			}
+		}
 	}
 	for _, k := range known {
 		if !named[k] {
@@ -63,6 +98,7 @@ func Routes(s Seen, self mesh.ClusterName, by func(Ruled) Rule, known []Rule) []
 	age, stale, heard := s.age(self)
 	out := make([]Route, 0, len(rows))
 	for _, r := range rows {
+		r.Denials.addTo(r.Calls)
 		switch {
 		case !heard:
 			r.Calls, r.State = nil, Unknown
