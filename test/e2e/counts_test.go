@@ -127,7 +127,8 @@ func (b *countBooks) applyPolicies(t *testing.T) {
 		return "rules: [{from: [{source: {principals: [" + cluster + ".demo.isthmus.internal/ns/shop/sa/" + account + "]}}]}]"
 	}
 	b.d.apply(t, "east", `
-{apiVersion: v1, kind: Service, metadata: {name: door, namespace: shop}, spec: {selector: {app: ratings}, ports: [{name: http, port: 8080}]}}
+{apiVersion: v1, kind: Service, metadata: {name: door, namespace: shop},
+  spec: {selector: {app: ratings}, ports: [{name: http, port: 8080}]}}
 ---
 {apiVersion: multicluster.x-k8s.io/v1beta1, kind: ServiceExport, metadata: {name: door, namespace: shop}}`)
 	policy("north", "no-east", "reviews", "action: DENY, "+from("east", "caller"))

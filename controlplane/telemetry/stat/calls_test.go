@@ -157,7 +157,8 @@ func TestFailuresThatOnlyRemoteClientsSawCountOnce(t *testing.T) {
 		return observe.Row{Series: s, Counts: traffic.Counts{Requests: n}}
 	}
 	here := []told{
-		{"east", server, "north/shop/a", "east/shop/v1", reviews, 200, 10, 0}, {"east", server, "north/shop/b", "east/shop/v1", reviews, 200, 10, 0},
+		{"east", server, "north/shop/a", "east/shop/v1", reviews, 200, 10, 0},
+		{"east", server, "north/shop/b", "east/shop/v1", reviews, 200, 10, 0},
 		{"north", caller, "north", "east/shop", reviews, 200, 20, 20}, {"north", caller, "north", "east/shop", reviews, 500, 5, 5},
 	}
 	third := []told{{"west", server, "north", "west/shop", reviews, 200, 20, 0}, {"west", server, "north", "west/shop", reviews, 500, 2, 0}}

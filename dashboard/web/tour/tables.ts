@@ -13,8 +13,8 @@ function readTables() {
   const text = (cell: Element) => cell.textContent.trim()
   return Object.fromEntries([...document.querySelectorAll('main [role=region]:has(table)')].map((table) => {
     const titles = [...table.querySelectorAll('th')].map(text)
-    const rows = [...table.querySelectorAll('tbody tr')].map((row) => Object.fromEntries([...row.children].map((c, i) => [titles[i], text(c)])))
-    return [table.getAttribute('aria-label'), rows]
+    const cells = (row: Element) => Object.fromEntries([...row.children].map((cell, i) => [titles[i], text(cell)]))
+    return [table.getAttribute('aria-label'), [...table.querySelectorAll('tbody tr')].map(cells)]
   }))
 }
 
