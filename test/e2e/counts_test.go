@@ -172,7 +172,7 @@ func (b *countBooks) sendMixedTraffic(t *testing.T) {
 		args := append(flow.args, "--count", strconv.Itoa(flow.want.Requests))
 		got := b.d.call(t, words[wordFrom], words[wordService]+domain+flow.path, args...)
 		counted := callCount{got.Requests, got.ByCode["500"], got.ByCode["403"], flow.want.WouldDeny}
-		if counted != flow.want || got.Failed != counted.Errors+counted.Denied {
+		if counted != flow.want || got.Failed != counted.Errors {
 			t.Errorf("%s%s: the client counted %s, want %+v", flow.key, flow.path, got, flow.want)
 		}
 		b.want.add(counted, flow.key)
