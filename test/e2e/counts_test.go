@@ -89,6 +89,7 @@ func TestEveryTableMatchesTheClients(t *testing.T) {
 	eventually(t, 40*time.Second, func() string { return strings.Join(b.differences(t), "\n") })
 	matched := time.Now()
 	t.Log("\n" + d.isthmus(t, "east", "stat", "service", "reviews", "-n", "shop", "--why") + d.isthmus(t, "east", "edges"))
+	b.compareOthers(t)
 	b.compareTables(t)
 
 	then := matched.Add(time.Since(matched) / 2)
@@ -325,6 +326,45 @@ func (b *countBooks) compareServices(t *testing.T) {
 	b.compare("the services' clusters", b.want.by(wordService, wordTo), places)
 	b.compare("the services' clients", b.want, callers)
 	b.compare("denials that name their client and policy", b.want.only("Denied", "WouldDeny"), causes)
+}
+
+// compareOthers compares the metrics, the traffic distribution and the Security page, which have only some of the counts.
+func (b *countBooks) compareOthers(t *testing.T) {
+	got := map[string]callCounts{"metrics": {}, "shares": {}, "access": {}}
+	for metric, of := range map[string]func(int) callCount{
+		"isthmus_denied_total":         func(n int) callCount { return callCount{Denied: n} },
+		"isthmus_dry_run_denied_total": func(n int) callCount { return callCount{WouldDeny: n} },
+	} {
+		var doc struct {
+			Items []struct {
+				Labels map[string]string
+				Values []struct{ Value float64 }
+			}
+		}
+		decode(t, metric, b.d.isthmus(t, "east", "observe", "query", metric, "-o", "json"), &doc)
+		for _, s := range doc.Items {
+			l := s.Labels
+			got["metrics"].add(of(int(s.Values[0].Value)), l["source_cluster"], l["destination_service_name"], l["destination_cluster"])
+		}
+	}
+	want := map[string]callCounts{"metrics": b.want.only("Denied", "WouldDeny"), "shares": {}, "access": {}}
+	for _, name := range countedServices {
+		var shares struct{ Items []struct{ Calls int } }
+		b.get(t, "shares/shop/"+name, &shares)
+		for _, s := range shares.Items {
+			got["shares"].add(callCount{Requests: s.Calls}, name)
+		}
+		want["shares"].add(b.want.by(wordFrom, wordService).only("Requests")["east "+name], name)
+	}
+	var access struct{ Clients []countRow }
+	b.get(t, "access/shop/door", &access)
+	for _, c := range access.Clients {
+		got["access"].add(c.callCount, c.Cluster)
+	}
+	want["access"].add(b.want.only("Denied")["west door east"], "west")
+	if diff := cmp.Diff(want, got); diff != "" {
+		t.Errorf("(-clients +shown):\n%s", diff)
+	}
 }
 
 // shownRow is the cells of a table's row, by their column's title.
