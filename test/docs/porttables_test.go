@@ -21,7 +21,8 @@ var portTables = []struct {
 		{"15015", "Prometheus and Grafana, with a credential",
 			"With `controlPlane.metricsService`, `/federate` and the query APIs, over mTLS. Only the leader listens."},
 		{"15016", "the CLI, with an admin credential", "Admin API and query APIs, over mTLS. Only for [remote administration](../operations/remote-administration.md)."},
-		{"10250", "API server", "Sidecar injection and validation webhooks; `controlPlane.webhook.port` changes it. The Service `isthmus-webhook` exposes it as port 443."},
+		{"10250", "API server", "Sidecar injection and validation webhooks, and the admin API for [teams](../security.md#teams); " +
+			"`controlPlane.webhook.port` changes it. The Service `isthmus-webhook` exposes it as port 443."},
 		{"15017", "API server", "The webhooks of a control plane that runs without `--webhook-listen`, which the chart always sets."},
 		{"15018 15019", "none; kubelet", "With `spire.enabled`, SPIRE's port for agents (loopback only) and its probes."},
 	}},
