@@ -66,7 +66,8 @@ func (d *demo) comparePrediction(t *testing.T, file string, clusters []string, w
 				predicted = append(predicted, row)
 			}
 		}
-		if slices.Sort(predicted); len(predicted) != want {
+		slices.Sort(predicted)
+		if len(predicted) != want {
 			return fmt.Sprintf("predicted %q, want %d", predicted, want)
 		}
 		return ""

@@ -56,7 +56,9 @@ func (p *preview) restricts(namespace string) bool {
 
 // judgeHidden adds this cluster's workloads that call a known host which they could no longer reach, as when a Sidecar omits it.
 func (p *preview) judgeHidden(w telemetry.Window) {
-	w = w.Only(func(row *telemetry.Row) bool { return row.Service != translate.Passthrough && p.restricts(row.Source.Namespace) })
+	w = w.Only(func(row *telemetry.Row) bool {
+		return row.Service != translate.Passthrough && p.restricts(row.Source.Namespace)
+	})
 	for i, calls := range forecast.Busiest(w, p.self) {
 		if i >= maxChecks/2 {
 			p.note(p.self, calls.Namespace, noteTooMany, calls.Workload)

@@ -245,7 +245,8 @@ func (c comparison) one(w *mesh.Workload, kind string, check explain.Check) (ext
 	case len(is.Issuers()) > 0 && !reflect.DeepEqual(providers(was), providers(is)):
 		reason = "requests with a JWT that " + is.Issuers()[0].Object.String() + " does not accept"
 	}
-	if reason = cmp.Or(narrower(before.Conditions, after.Conditions), reason); reason == "" {
+	reason = cmp.Or(narrower(before.Conditions, after.Conditions), reason)
+	if reason == "" {
 		return "", ""
 	}
 	return extentSome, reason
