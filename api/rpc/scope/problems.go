@@ -37,6 +37,7 @@ func keepProblem(v view, p *adminpb.Problem) bool {
 		return false
 	case p.GetServices()[0] == subject: // an external host, whose counts include other namespaces' clients
 		p.Summary = "calls to " + subject + " fail"
+		p.Cause, _, _ = strings.Cut(p.GetCause(), ":") // a list follows, such as the blocked addresses of all clients
 	default:
 		p.Id, p.Summary = kind+"/"+p.GetServices()[0], "calls to "+p.GetServices()[0]+" fail"
 		p.Cause, p.Next = "a dependency that you may not see is failing", ""
