@@ -118,8 +118,7 @@ Unless GOMEMLIMIT is set, the Go runtime's soft memory limit is 90% of the cgrou
 	f.Func("injection", "mesh-wide settings of injected sidecars as `JSON`, which the Helm chart derives from its values", inside.Sidecar.ReadSettings)
 	f.StringVar(&inside.Sidecar.PullPolicy, "proxy-pull-policy", "", "imagePullPolicy of injected sidecars: Always, IfNotPresent or Never (default: the Kubernetes default)")
 	addEtcdFlags(cmd, &config)
-	f.StringVar(&config.OTLP.Endpoint, "otlp-endpoint", "", "OTLP collector for traces and logs: grpc://HOST:4317, http://HOST:4318 or https://HOST:4318 (default: none).\nOTEL_EXPORTER_OTLP_HEADERS sets headers; OTEL_EXPORTER_OTLP_INSECURE=true disables TLS for gRPC")
-	f.StringVar(&config.OTLP.CA, "otlp-ca", "", "CA certificate of the collector, PEM (default: OTEL_EXPORTER_OTLP_CERTIFICATE, else the system roots)")
+	addOTLPFlags(cmd, &config)
 	f.BoolVar(&config.Drain, "drain", false, "keep this cluster drained, as 'isthmus cluster drain' does; set it on every replica")
 	addCAFlags(cmd, &config)
 	f.BoolVar(&config.AllowTap, "allow-tap", false, "allow 'isthmus tap' to stream individual requests; other clusters see only their own requests")
@@ -130,6 +129,12 @@ Unless GOMEMLIMIT is set, the Go runtime's soft memory limit is 90% of the cgrou
 	f.BoolVar(&config.RecordFederation, "record-federation", false, "always collect other clusters' metrics, to keep an hour of history (default: above 16 clusters, collect some or all of them only on demand)")
 	f.TextVar(&level, "log-level", slog.LevelInfo, "log level: "+strings.Join([]string{"debug", "info", "warn", "error"}, ", ")+"; change it at run time with 'isthmus log'")
 	return cmd
+}
+
+func addOTLPFlags(cmd *cobra.Command, config *controlplane.Config) {
+	f := cmd.Flags()
+	f.StringVar(&config.OTLP.Endpoint, "otlp-endpoint", "", "OTLP collector for traces and logs: grpc://HOST:4317, http://HOST:4318 or https://HOST:4318 (default: none).\nOTEL_EXPORTER_OTLP_HEADERS sets headers; OTEL_EXPORTER_OTLP_INSECURE=true disables TLS for gRPC")
+	f.StringVar(&config.OTLP.CA, "otlp-ca", "", "CA certificate of the collector, PEM (default: OTEL_EXPORTER_OTLP_CERTIFICATE, else the system roots)")
 }
 
 func notifySystemd(log *slog.Logger) {
