@@ -22,6 +22,8 @@ var guarantees = []guarantee{
 	{"Issue an identity of a member's trust domain", "test/e2e.TestMutualTLSWithIstio"},
 	{"Export from namespaces that the token does not grant",
 		"federation/join.TestJoin federation/catalog.TestVerifyLeavesOutOneBadService"},
+	{"See another namespace", "test/kit/meshtest.TestEveryAdminMethodHidesOtherTeams controlplane/admin.TestTeamFilesStayInTheirNamespaces"},
+	{"change anything through the control plane", "test/kit/meshtest.TestEveryAdminMethodHidesOtherTeams hack/kube/checks.TestTeams"},
 	{"choose another region", "federation/join.TestTokenPinsRegion"},
 	{"Call a service with the credential",
 		"controlplane.TestAdminCredentialIsNoMeshIdentity trust/anchor.TestEnvoy"},
