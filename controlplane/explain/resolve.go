@@ -53,8 +53,8 @@ func (q *question) find() (w *mesh.Workload, how string, err error) {
 		return nil, "", hint.Code(err, CodeGrammar)
 	}
 	if client.Kind != clientname.InMesh {
-		err := hint.Code(fmt.Errorf("%s is not a workload", q.call.From), CodeGrammar)
-		return nil, "", hint.Wrap(err, "a plaintext client has no route; 'isthmus authz check --from -' shows whether a server accepts it")
+		err := hint.Code(fmt.Errorf("%s is not the name of a workload", q.call.From), CodeGrammar)
+		return nil, "", hint.Wrap(err, "use NAME.NAMESPACE; only 'isthmus authz check --from' accepts a plaintext client")
 	}
 	if client.Cluster != "" && client.Cluster != q.Snapshot.Identity.Self {
 		err := hint.Code(fmt.Errorf("%s is not a workload of this cluster, %s", q.call.From, q.Snapshot.Identity.Self), CodeNoWorkload)
