@@ -32,3 +32,27 @@ spec:
   - route:
     - {destination: {host: reviews.shop.svc.clusterset.local, subset: west}, weight: 90}
     - {destination: {host: reviews.shop.svc.clusterset.local, subset: north}, weight: 10}
+---
+# A canary that misses the short name.
+apiVersion: multicluster.x-k8s.io/v1beta1
+kind: ServiceExport
+metadata: {name: front, namespace: shop}
+---
+apiVersion: v1
+kind: Service
+metadata: {name: front, namespace: shop}
+spec: {selector: {app: storefront}, ports: [{name: http, port: 8080}]}
+---
+apiVersion: networking.istio.io/v1
+kind: DestinationRule
+metadata: {name: front, namespace: shop}
+spec:
+  host: front.shop.svc.clusterset.local
+  subsets: [{name: v1, labels: {version: v1}}, {name: v2, labels: {version: v2}}]
+---
+apiVersion: networking.istio.io/v1
+kind: VirtualService
+metadata: {name: front, namespace: shop}
+spec:
+  hosts: [front.shop.svc.clusterset.local]
+  http: [{route: [{destination: {host: front.shop.svc.clusterset.local, subset: v1}}]}]

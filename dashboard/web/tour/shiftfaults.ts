@@ -112,7 +112,12 @@ export async function shiftFaults(page: Page, origin: string, isthmus: Isthmus) 
   await shoot(page, 'unknown')
 
   await gatewayAndExplain(page, origin)
+  await page.goto(origin + '/route/shop/front?w=v1=90,v2=10')
+  await page.locator('.draft').getByText('clients of the short name front').waitFor()
+  await page.getByRole('button', { name: 'Apply' }).scrollIntoViewIfNeeded()
+  await shoot(page, 'short-name')
   for (const kind of ['virtualservice', 'gateway']) isthmus('delete', kind, 'visitors', '-n', 'shop')
+  for (const kind of ['virtualservice', 'destinationrule', 'serviceexport', 'service']) isthmus('delete', kind, 'front', '-n', 'shop')
   await page.setViewportSize(size)
 }
 

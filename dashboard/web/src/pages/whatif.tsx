@@ -1,6 +1,7 @@
 import { useEffect, useState } from 'preact/hooks'
 import type { Forecast, ForecastCluster, Loss, Losses, Moved } from '../data'
 import { once, self } from '../feed'
+import { outgrows } from '../forecast'
 import { rate } from '../format'
 import { Live } from '../live'
 import { ClusterState, stateOf, unreachable } from '../members'
@@ -56,7 +57,7 @@ function Named({ cluster }: { cluster: string }) {
 }
 
 function Answer({ data, factor }: { data: Forecast; factor: number }) {
-  const heavier = data.clusters.filter((c) => (c.factor ?? (c.before === 0 && c.after > 0 ? Infinity : 0)) > factor).map((c) => c.name)
+  const heavier = data.clusters.filter((c) => outgrows(c, factor)).map((c) => c.name)
   const lost = data.clusters.filter((c) => c.after > 0 && unreachable(c.name)).map((c) => `${c.name} (${known(stateOf(c.name))})`)
   const l = language.value
   const clusters: Shown<ForecastCluster>[] = [
