@@ -94,7 +94,7 @@ func (s *Server) openTap(ctx context.Context, r *http.Request) (adminrpc.Mesh_Ta
 		return nil, status.Errorf(codes.InvalidArgument, "the request filter has %d bytes; the limit is %d", len(r.URL.RawQuery), longestQuery)
 	}
 	q := r.URL.Query()
-	filter, err := tappb.ParseFilter(q.Get("from"), q.Get("to"), q.Get("path"), q.Get("method"), q.Get("status"), q.Get("min"))
+	filter, err := adminrpc.ParseTapFilter(q.Get("from"), q.Get("to"), q.Get("path"), q.Get("method"), q.Get("status"), q.Get("min"))
 	if err != nil {
 		return nil, status.Error(codes.InvalidArgument, err.Error())
 	}

@@ -7,7 +7,6 @@ import (
 	"google.golang.org/grpc"
 
 	"isthmus.dev/isthmus/api/rpc/adminrpc"
-	"isthmus.dev/isthmus/api/tappb"
 	"isthmus.dev/isthmus/cli/command"
 )
 
@@ -28,7 +27,7 @@ func TestTapGetsANameThatProxiesKnow(t *testing.T) {
 		"web-v1-a.shop": "web-v1", "shop/canary": "web-v2", "web": "web", "web-v2": "web-v2", "svc/www": "web", "remote": "remote",
 		"default": "default names several applications",
 	} {
-		s := tappb.ParseSubject(text, "")
+		s := adminrpc.ParseTapSubject(text, "")
 		err := resolveSubject(t.Context(), command.Client{Inspection: fixedPods{}}, s, true)
 		if got := s.GetName(); err == nil && got != want || err != nil && err.Error() != want {
 			t.Errorf("--from %s: got %q (%v), want %q", text, got, err, want)

@@ -15,6 +15,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"isthmus.dev/isthmus/api/adminpb"
+	"isthmus.dev/isthmus/api/rpc/adminrpc"
 	"isthmus.dev/isthmus/api/rpc/rpcerror"
 	"isthmus.dev/isthmus/api/tappb"
 	"isthmus.dev/isthmus/cli/command"
@@ -108,10 +109,10 @@ func (f *tapFlags) request(namespace string, args []string) (*adminpb.TapRequest
 			return nil, err
 		}
 	}
-	filter, err := tappb.ParseFilter(f.from, f.to, f.path, f.method, f.status, f.least)
+	filter, err := adminrpc.ParseTapFilter(f.from, f.to, f.path, f.method, f.status, f.least)
 	filter.Query = f.query
 	if len(args) > 0 {
-		filter.Either = tappb.ParseSubject(args[0], namespace)
+		filter.Either = adminrpc.ParseTapSubject(args[0], namespace)
 	} else if namespace != "" {
 		filter.Either = &tappb.Subject{Namespace: namespace}
 	}

@@ -34,7 +34,7 @@ route with a match and a single destination counts only if no other does.
 --preview shows the traffic shares before and after the change. It uses a request that the route
 matches, from a sidecar or from the route's gateway.`,
 		Example: `  isthmus --context west route set-weight reviews -n shop v1=90,v2=10
-  isthmus --context west route set-weight reviews -n shop v1=50,v2=50 --route checkout --preview
+  isthmus --context west route set-weight reviews -n shop v1=50,v2=50 --preview
   isthmus --context west route set-weight httproute/reviews -n shop reviews=90,serviceimport/reviews=10`,
 		Args: cobra.ExactArgs(2),
 		RunE: func(c *cobra.Command, args []string) error {

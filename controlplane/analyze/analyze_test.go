@@ -245,7 +245,8 @@ func TestFindings(t *testing.T) {
 			object("VirtualService", "shop", "a", "{hosts: [ratings], http: [{route: [{destination: {host: ratings, subset: v1}}]}]}"),
 			[]string{"warning ISM0290 VirtualService shop/a spec.http[0].route[0]"}, "call ratings.shop.svc.clusterset.local"},
 		{"the same by the name for all clusters", object("DestinationRule", "shop", "d", "{host: ratings, subsets: [{name: v1, labels: {version: v1}}]}") +
-			object("VirtualService", "shop", "a", "{hosts: [ratings.shop.svc.clusterset.local], http: [{route: [{destination: {host: ratings.shop.svc.clusterset.local, subset: v1}}]}]}"), nil, ""},
+			object("VirtualService", "shop", "a", "{hosts: [ratings.shop.svc.clusterset.local], http: [{route: [{destination: {host: ratings.shop.svc.clusterset.local, subset: v1}}]}]}"),
+			[]string{"warning ISM0358 VirtualService shop/a spec.hosts[0]"}, "short name"},
 		{"an export of nothing", "---\napiVersion: multicluster.x-k8s.io/v1beta1\nkind: ServiceExport\nmetadata: {name: nothing, namespace: shop}\n",
 			[]string{"warning ISM0107 ServiceExport shop/nothing metadata.name"}, "Service shop/nothing does not exist"},
 		{"an export from a namespace that is not granted", "---\napiVersion: v1\nkind: Service\nmetadata: {name: s, namespace: bank}\nspec: {ports: [{port: 80}]}\n---\napiVersion: multicluster.x-k8s.io/v1beta1\nkind: ServiceExport\nmetadata: {name: s, namespace: bank}\n",

@@ -196,7 +196,8 @@ func requestsFor(m rule.Match) (out []Call) {
 	var match routev3.RouteMatch
 	_ = proto.Unmarshal(m.Route, &match) // this program encoded it
 	paths := []string{cmp.Or(match.GetPath(), match.GetPrefix(), match.GetPathSeparatedPrefix(), matching(match.GetSafeRegex()))}
-	if paths[0] = "/" + strings.TrimPrefix(paths[0], "/"); match.GetPath() == "" {
+	paths[0] = "/" + strings.TrimPrefix(paths[0], "/")
+	if match.GetPath() == "" {
 		paths = append(paths, strings.TrimSuffix(paths[0], "/")+"/example")
 	}
 	call, methods, query := Call{}, []string{"GET", "POST"}, ""

@@ -1,4 +1,4 @@
-package tappb
+package adminrpc
 
 import (
 	"cmp"
@@ -7,36 +7,34 @@ import (
 	"strings"
 	"time"
 
+	"isthmus.dev/isthmus/api/tappb"
 	"isthmus.dev/isthmus/mesh/clientname"
 )
 
-// DefaultMost is how many requests per second a tap reports unless the user sets a limit.
-const DefaultMost = 100
-
-// ParseFilter returns the filter for the values of the flags of `isthmus tap` that have these names.
-func ParseFilter(from, to, path, method, status, duration string) (*Filter, error) {
+// ParseTapFilter returns the filter for the values of the flags of `isthmus tap` that have these names.
+func ParseTapFilter(from, to, path, method, status, duration string) (*tappb.Filter, error) {
 	least, most, err := statuses(status)
 	long, invalid := time.ParseDuration(cmp.Or(duration, "0"))
 	if invalid != nil || long < 0 {
 		err = fmt.Errorf("--min %q is not a duration such as 500ms", duration)
 	}
-	return &Filter{
-		From: ParseSubject(from, ""), To: ParseSubject(to, ""), Path: path, Method: method, LeastStatus: least, MostStatus: most,
-		LeastMicroseconds: uint64(long.Microseconds()),
+	return &tappb.Filter{
+		From: ParseTapSubject(from, ""), To: ParseTapSubject(to, ""), Path: path, Method: method,
+		LeastStatus: least, MostStatus: most, LeastMicroseconds: uint64(long.Microseconds()),
 	}, err
 }
 
-// ParseSubject reads a name, see [clientname.Parse]. namespace applies if it has none. An address or a whole host is a name.
-func ParseSubject(text, namespace string) *Subject {
+// ParseTapSubject reads a name, see [clientname.Parse]. namespace applies if it has none. An address or a whole host is a name.
+func ParseTapSubject(text, namespace string) *tappb.Subject {
 	if text == "" {
 		return nil
 	}
 	client, _ := clientname.Parse(text, namespace) // what is no name matches no request
 	if len(client.Names) == 0 {
-		return &Subject{Name: text, Namespace: namespace}
+		return &tappb.Subject{Name: text, Namespace: namespace}
 	}
 	name := client.Likely()
-	return &Subject{Name: name.Name, Namespace: name.Namespace, Cluster: string(client.Cluster)}
+	return &tappb.Subject{Name: name.Name, Namespace: name.Namespace, Cluster: string(client.Cluster)}
 }
 
 // statuses reads 404, 5xx or >=400; most 0 is no bound.
