@@ -11,6 +11,7 @@ const pictures = process.env['ISTHMUS_PICTURES']
 const canary = readFileSync('../../test/e2e/testdata/etcd/canary.yaml', 'utf8')
 const lockdown = `{apiVersion: security.istio.io/v1, kind: AuthorizationPolicy, metadata: {name: lockdown, namespace: shop},
   spec: {selector: {matchLabels: {app: reviews}}}}`
+const ratings = 'ratings.shop.svc.clusterset.local'
 const query = (expression: string) => 'query?' + new URLSearchParams({ expression })
 const denied = query('sum(increase(istio_requests_total{reporter="source",response_code="403"}[1m]))')
 const withHistory = ['overview', 'services', 'service/shop/reviews', 'map', 'routes', 'traces', 'events', 'changes', 'trust', 'findings', 'proxies', denied]
@@ -38,7 +39,9 @@ try {
   call()
   await present(page)
   await past(page, await slide(page, then))
+  await live(page)
   await rotation(page)
+  await lost(page)
   await outage(page)
 } finally {
   await browser.close()
@@ -130,6 +133,36 @@ async function past(page: Page, at: string) {
   seen(`${withHistory.length} pages show the selected time, and ${withoutHistory.length} say that they have no history`)
 }
 
+/** live checks that a slow request outlasts 200 newer ones, and that the duration filter shows only it. */
+async function live(page: Page) {
+  apply('east', `{apiVersion: networking.istio.io/v1, kind: VirtualService, metadata: {name: slow, namespace: shop}, spec: {hosts: [${ratings}],
+    http: [{match: [{uri: {exact: /slow}}], fault: {delay: {fixedDelay: 0.6s, percentage: {value: 100}}}, route: [{destination: {host: ${ratings}}}]},
+      {route: [{destination: {host: ${ratings}}}]}]}}`)
+  const send = (path: string, count: number) => isthmus('demo', 'call', '--from', 'east', '--to', ratings + path, '--rps', '40', '--count', `${count}`)
+  for (const filter of ['sort=-took', 'min=500ms']) {
+    await open(page, `tap?to=ratings.shop&${filter}`)
+    while (await row(page, /\/slow/).count() === 0) send('/slow', 1)
+    send('/fast', 260)
+    if (filter === 'sort=-took') await page.getByText('slowest before them').waitFor()
+    else assert.equal(await row(page, /\/fast/).count(), 0)
+    assert.match(await page.locator('tbody tr').first().innerText(), /\/slow/)
+  }
+  await picture(page, 'now_tap')
+  seen('a slow request stays in the live list, and a filter finds it')
+}
+
+async function lost(page: Page) {
+  for (const [target, state] of [['west/controlplane', 'control plane unreachable'], ['west', 'dead']] as const) {
+    isthmus('demo', 'fault', 'kill', target)
+    for (const path of ['events', 'changes']) {
+      await open(page, path)
+      await row(page, /west/).getByText(state, { exact: true }).waitFor()
+      await picture(page, `now_${path}_${state}`)
+    }
+  }
+  seen('events and changes tell a lost control plane from a dead cluster')
+}
+
 async function rotation(page: Page) {
   await open(page, 'trust')
   const rotated = promisify(execFile)(program, ['--cluster', 'east', 'trust', 'rotate', '--soak', '3s'])
@@ -145,6 +178,7 @@ async function rotation(page: Page) {
 }
 
 async function outage(page: Page) {
+  await open(page, 'trust')
   const command = await page.locator('.command code').last().innerText()
   const flags = command.replace(/ trust status$/, '')
   assert.notEqual(flags, 'isthmus', command)
