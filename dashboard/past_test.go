@@ -105,6 +105,7 @@ func TestEveryPageShowsTheSelectedTimeOrHasNoHistory(t *testing.T) {
 	east.Apply(fmt.Sprintf(splitRoute, 90, 10))
 	east.Apply(fmt.Sprintf(splitRoute, 100, 0))
 	west.Apply(strings.Split(laterPolicy, "---")[0])
+	await("events", time.Time{}, `"reason":"Started"`)
 	then := time.Now().Add(2 * time.Second).Truncate(time.Second)
 	time.Sleep(time.Until(then.Add(100 * time.Millisecond))) // the history has whole seconds
 

@@ -20,12 +20,14 @@ func TestSummarizeNamesTheChangedFields(t *testing.T) {
 		onlyWeights   bool
 		before, after string
 	}{
-		{"an Istio weight defaults to 0", `{"http": [{"route": [{"weight": 100}, {}]}]}`, `{"http": [{"route": [{"weight": 50}, {"weight": 50}]}]}`,
+		{"an Istio weight defaults to 0", `{"http": [{"route": [{"weight": 100}, {}]}]}`,
+			`{"http": [{"route": [{"weight": 50}, {"weight": 50}]}]}`,
 			false, "http[0].route weights: 100/0", "http[0].route weights: 50/50"},
 		{"a Gateway API weight defaults to 1", `{"rules": [{"backendRefs": [{}, {}]}]}`, `{"rules": [{"backendRefs": [{"weight": 3}, {}]}]}`,
 			true, "rules[0].backendRefs weights: 1/1", "rules[0].backendRefs weights: 3/1"},
 		{"an added field", `{"hosts": ["a"]}`, `{"hosts": ["a"], "action": "DENY"}`, false, "action: unset", "action: DENY"},
-		{"many fields", `{"a": 1, "b": 1, "c": 1, "d": 1}`, `{}`, false, "a: 1, b: 1, c: 1, and 1 more", "a: unset, b: unset, c: unset, and 1 more"},
+		{"many fields", `{"a": 1, "b": 1, "c": 1, "d": 1}`, `{}`,
+			false, "a: 1, b: 1, c: 1, and 1 more", "a: unset, b: unset, c: unset, and 1 more"},
 		{"only weights", `{"rules": [{"paths": ["/a"]}]}`, `{"rules": [{"paths": ["/b"]}]}`, true, "", ""},
 		{"a credential", `{"set": {"authorization": "old"}}`, `{"set": {"authorization": "new"}}`, false, "", ""},
 	} {

@@ -136,7 +136,8 @@ func TestReportListsOnlyTheGrantedChangesOfTheService(t *testing.T) {
 }
 
 func TestOtherMembersGetGrantedChangesWithWeightsOnly(t *testing.T) {
-	const split = "{hosts: [reviews], http: [{timeout: %ds, route: [{destination: {host: a}, weight: %d}, {destination: {host: b}, weight: %d}]}]}"
+	const split = "{hosts: [reviews], http: [{timeout: %ds, " +
+		"route: [{destination: {host: a}, weight: %d}, {destination: {host: b}, weight: %d}]}]}"
 	c := newCluster(t)
 	c.grantWest()
 	c.apply("VirtualService", "shop/split", fmt.Sprintf(split, 1, 100, 0))
@@ -158,7 +159,11 @@ func TestOtherMembersGetGrantedChangesWithWeightsOnly(t *testing.T) {
 	}
 
 	ask := func(_ context.Context, _ []mesh.ClusterName, q *adminrpc.ChangesRequest) map[mesh.ClusterName]*adminrpc.ChangeReport {
-		return map[mesh.ClusterName]*adminrpc.ChangeReport{"east": c.For("west", q)}
+		r := c.For("west", q)
+		for _, kind := range []string{"Service", "Cluster"} { // a member may report only routes and policies
+			r.Changes = append(r.Changes, &adminrpc.ServiceChange{UnixMs: c.now.UnixMilli(), Action: adminrpc.ServiceChange_REMOVED, Kind: kind})
+		}
+		return map[mesh.ClusterName]*adminrpc.ChangeReport{"east": r}
 	}
 	events := event.NewRing(time.Now())
 	for range 2 { // the second round finds nothing new

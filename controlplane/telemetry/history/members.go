@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"isthmus.dev/isthmus/api/rpc/adminrpc"
+	"isthmus.dev/isthmus/config"
 	"isthmus.dev/isthmus/controlplane/telemetry/event"
 	"isthmus.dev/isthmus/internal/backoff"
 	"isthmus.dev/isthmus/mesh"
@@ -65,6 +66,9 @@ func (c ChangeCollector) record(ctx context.Context, events *event.Ring, member 
 	for _, change := range slices.Backward(report.GetChanges()) {
 		if change.GetUnixMs() <= from || change.GetUnixMs() > report.GetUntilUnixMs() { // its second is not over: the next report has it
 			continue
+		}
+		if kind, known := config.KindNamed(change.GetKind()); !known || kind.Name != change.GetKind() || kind.Name == config.KindService {
+			continue // pages derive the state of clusters and services from their events
 		}
 		e := event.Event{
 			Type: event.Normal, Reason: event.Applied, Cluster: member, Other: true, Message: "created and applied",
