@@ -20,7 +20,7 @@ export function moved(at: number | null, by: number, from: number, now: number):
   return to >= now ? null : to
 }
 
-const dated = /^isthmus (stat|edges|analyze|events|observe query|(service|cluster|trace) list|(proxy|trust) status|explain route)\b/
+const dated = /^isthmus (stat|edges|analyze|check|events|observe query|(service|cluster|trace|route) list|(proxy|trust) status|explain route)\b/
 
 /** command asks the command line about the same time, where it can. */
 export function command(of: CommandLine, at: string | undefined): CommandLine {

@@ -145,7 +145,7 @@ describe('a moment', () => {
   test('is said to commands that know the past', () => {
     expect(textOf(command(sh`isthmus stat service`, text(noon)))).toBe('isthmus stat service --at 2026-05-04T12:00:00Z')
     expect(textOf(command(sh`isthmus stat service`, ''))).toBe('isthmus stat service')
-    expect(textOf(command(sh`isthmus check`, text(noon)))).toBe('isthmus check')
+    expect(textOf(command(sh`isthmus tap`, text(noon)))).toBe('isthmus tap')
   })
   test('has each mark once', () => {
     expect(marks([noon - 100, noon - 50, noon - 50.1, noon, noon + 5, noon - 900], noon - 100, noon)).toEqual([0, 50, 100])
