@@ -18,8 +18,10 @@ func Matches(f *tappb.Filter, e *Entry) bool {
 	if !e.Protocol.IsHTTP() && (f.GetPath() != "" || f.GetMethod() != "" || f.GetLeastStatus() > 0 || f.GetMostStatus() > 0) {
 		return false // a connection has none of these
 	}
-	from := func(s *tappb.Subject) bool { return isParty(s, &e.Source) }
-	to := func(s *tappb.Subject) bool { return isParty(s, &e.Destination) || isService(s, e.Service) }
+	from := func(s *tappb.Subject) bool { return inCluster(s, &e.Source) && isParty(s, &e.Source) }
+	to := func(s *tappb.Subject) bool {
+		return inCluster(s, &e.Destination) && (isParty(s, &e.Destination) || isService(s, e.Service))
+	}
 	code, of, here := uint32(e.Code), mesh.ClusterName(f.GetOfCluster()), &e.Source
 	if e.Reporter == traffic.Destination {
 		here = &e.Destination
@@ -34,6 +36,10 @@ func Matches(f *tappb.Filter, e *Entry) bool {
 		return false
 	}
 	return true
+}
+
+func inCluster(s *tappb.Subject, p *traffic.Party) bool {
+	return s.GetCluster() == "" || s.GetCluster() == string(p.Cluster)
 }
 
 // isParty tells whether a party is the subject: an empty name is every one of a namespace.
