@@ -26,8 +26,8 @@ const changed = /^(Applied|Deleted|Exported|Unexported|Joined|Left|Evicted|Lost|
 export function Overview(): JSX.Element {
   const [problems, map, events, ingress] = [useFeed('problems'), useFeed('map').data, useFeed('events').data, useFeed('ingress').data]
   const l = language.value
-  const changes = useMemo(() => (events?.items ?? []).filter((e) => changed.test(e.reason)).flatMap((e) => (
-    [...new Set([e.first, e.last])].map((at) => ({ at: Date.parse(at) / 1000, text: `${moment(at, l)} ${e.object}: ${eventReason(e)}` }))
+  const changes = useMemo(() => (events?.items ?? []).filter((e) => changed.test(e.reason)).map((e) => (
+    { at: Date.parse(e.last) / 1000, text: `${moment(e.last, l)} ${e.object}: ${eventReason(e)}` }
   )), [events, l])
   const { items = [], advice = [] } = problems.data ?? {}
   const edges = map?.roads.filter((r) => r.from !== r.to) ?? []
