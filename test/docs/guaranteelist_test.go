@@ -133,6 +133,7 @@ var guarantees = []guarantee{
 	{"An importer gets short hashes", "controlplane/telemetry/history.TestEachHashFollowsItsOwnConfiguration"},
 	{"An ObserverGrant adds the hash", "controlplane/telemetry/history.TestReportListsOnlyTheGrantedChangesOfTheService " +
 		"dashboard.TestServiceChangesShowAnotherClustersPolicyOnlyWithAGrant"},
+	{"it adds each workload's client identities", "controlplane/admin/inspection.TestMemberListsServersOnlyWithAGrant"},
 	{"is a client without identity", "controlplane/translate.TestEdgeProxyHasNoIdentity"},
 	{"No wildcard allows it", "controlplane/translate.TestEdgeProxyHasNoIdentity"},
 	{"a TLS setting that cannot be met closes its path", "controlplane/translate.TestEveryGuardHoldsOrIsReported"},

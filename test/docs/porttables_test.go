@@ -93,7 +93,7 @@ var portTables = []struct {
 		{"gateway.istio.io/name-override gateway.istio.io/service-account", "A Gateway of the class `istio`",
 			"The names of its Service and Deployment, and of its [ServiceAccount](../tasks/gateway-api.md#adopt-istios-gateways)."},
 		{"gateway.networking.k8s.io/gateway-name gateway.istio.io/managed", "A Gateway API Gateway's objects", "Set by Isthmus: the Gateway's name and its controller."},
-		{"istio.io/dry-run", "[AuthorizationPolicy](authorizationpolicy.md)", "`true` makes an ALLOW or DENY policy log its decisions without enforcing them."},
+		{"istio.io/dry-run", "[AuthorizationPolicy](authorizationpolicy.md)", "`true` makes an ALLOW or DENY policy count and log what it would deny, without enforcing it."},
 		{"networking.istio.io/traffic-distribution", "[Service](service.md), [ServiceEntry](serviceentry.md)", "`PreferSameZone`, `PreferClose` or `PreferSameNode` makes clients [prefer their zone](../tasks/traffic.md#keep-requests-in-a-zone)."},
 		{"service.kubernetes.io/topology-mode service.kubernetes.io/topology-aware-hints", "[Service](service.md)", "`Auto` makes clients prefer their zone."},
 		{"service.beta.kubernetes.io/load-balancer-source-ranges", "A gateway's Service", "If the ranges are of one IP family, the Service has only that family."},

@@ -24,8 +24,8 @@ import (
 
 // Labels of a model's workloads.
 const (
-	labelServer = "isthmus.dev/model-server"
-	labelAllows = "isthmus.dev/model-allows"
+	labelServer = "preview-model/server"
+	labelAllows = "preview-model/allows"
 )
 
 // modelPolicy stands for an exporter's own ALLOW policies, whose rules are unknown here.
