@@ -2,9 +2,11 @@ package metrics
 
 import (
 	"maps"
+	"net/netip"
 	"time"
 
 	"isthmus.dev/isthmus/mesh"
+	"isthmus.dev/isthmus/mesh/ipstack"
 	"isthmus.dev/isthmus/mesh/traffic"
 )
 
@@ -17,7 +19,8 @@ const (
 // Blocked has the last use of each blocked address that a proxy names. Applications choose those freely, so they need a limit.
 type Blocked map[mesh.Host]time.Time
 
-// Limit counts the connections to further addresses under [traffic.BlackHole] itself.
+// Limit counts the connections to further addresses under [traffic.BlackHole] itself. So it does for an unknown port of a
+// virtual IP, which is closed without REGISTRY_ONLY too.
 func (b Blocked) Limit(now time.Time, moved []Moved) {
 	maps.DeleteFunc(b, func(_ mesh.Host, used time.Time) bool { return now.Sub(used) > blockedIdle })
 	for i := range moved {
@@ -25,7 +28,9 @@ func (b Blocked) Limit(now time.Time, moved []Moved) {
 		if s.Backend != traffic.BlackHole {
 			continue
 		}
-		if _, named := b[s.Service]; named || len(b) < maxBlocked {
+		to, _ := netip.ParseAddrPort(traffic.DisplayName(s.Service))
+		wrongPort := mesh.Virtual.Contains(ipstack.Stored(to.Addr()))
+		if _, named := b[s.Service]; !wrongPort && (named || len(b) < maxBlocked) {
 			b[s.Service] = now
 		} else {
 			s.Service, s.Backend = traffic.BlackHole, ""

@@ -29,6 +29,7 @@ func TestBlockedAddressesAreLimited(t *testing.T) {
 			t.Errorf("%s is counted as %s, want %s", address, got, want)
 		}
 	}
+	want(now, "240.240.0.1:81", traffic.BlackHole)
 	want(now, "[2001:db8::1]:443", "[2001:db8::1]:443")
 	for port := 1; port < maxBlocked; port++ {
 		address := fmt.Sprint("192.0.2.1:", port)
