@@ -117,7 +117,7 @@ func ProblemReportOf(list *adminpb.ProblemList) ProblemReport {
 func compare(a, b *adminpb.Problem) int {
 	order := []string{Critical, Warning, Advice}
 	return cmp.Or(cmp.Compare(slices.Index(order, a.GetSeverity()), slices.Index(order, b.GetSeverity())),
-		cmp.Compare(b.GetErrors(), a.GetErrors()), cmp.Compare(a.GetId(), b.GetId()))
+		cmp.Compare(b.GetErrors(), a.GetErrors()), cmp.Compare(len(b.GetFailovers()), len(a.GetFailovers())), cmp.Compare(a.GetId(), b.GetId()))
 }
 
 func itemOf(p *adminpb.Problem) Problem {

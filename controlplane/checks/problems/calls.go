@@ -153,10 +153,13 @@ func (b *builder) describe(key cause, symptoms []*symptom, v verdict) *adminpb.P
 	if top.service.Namespace == "" {
 		p.Next = "isthmus edges"
 	}
-	if name == traffic.BlackHole || name == traffic.Passthrough {
+	switch name {
+	case traffic.Passthrough:
 		name = "addresses outside the mesh"
+	case traffic.BlackHole:
+		name, p.Requests = "unknown addresses or ports", v.harmed // its other calls fail too
 	}
-	p.Summary = fmt.Sprintf("%d of %d calls to %s %s in the last minute", v.harmed, v.calls, name, verb)
+	p.Summary = fmt.Sprintf("%d of %d calls to %s %s in the last minute", v.harmed, p.GetRequests(), name, verb)
 	var causes []string
 	var start time.Time
 	places := map[string][]string{}

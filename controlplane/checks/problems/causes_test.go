@@ -172,9 +172,10 @@ func TestSinceIsExactAndDoesNotMove(t *testing.T) {
 		flow flow
 		lost []*adminpb.Cluster
 	}{
-		"errors":    {flow: calls("a", "web", "east", 500, "", 500)},
-		"denials":   {flow: deniedBy("shop/night", calls("a", "web", "east", 0, "", 500))},
-		"a cluster": {lost: deadWest},
+		"errors":                           {flow: calls("a", "web", "east", 500, "", 500)},
+		"denials":                          {flow: deniedBy("shop/night", calls("a", "web", "east", 0, "", 500))},
+		"a cluster":                        {lost: deadWest},
+		"a cluster that gossip still sees": {lost: []*adminpb.Cluster{{Name: "west", State: "suspect", LastSeenSeconds: 1}}},
 	} {
 		for _, unseen := range []time.Duration{20 * time.Second, 7 * time.Minute, 40 * time.Minute} {
 			t.Run(fmt.Sprint(why, " after ", unseen), func(t *testing.T) {

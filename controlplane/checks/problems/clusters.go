@@ -108,12 +108,13 @@ func (b *builder) cluster(name mesh.ClusterName) *adminpb.Problem {
 		end = end.Add(-lookBack)
 	}
 	p.SinceUnixMs = b.list.since(key, end, func() time.Time {
-		if seen := c.GetLastSeenSeconds(); seen > 0 {
-			return b.Now.Add(-time.Duration(seen * float64(time.Second)))
-		}
 		start := end
 		for b.lostAt(start.Add(-lookBack))[name] != nil && end.Sub(start) < time.Hour {
 			start = start.Add(-lookBack)
+		}
+		// Gossip can see a member long after this cluster has lost it, so its time counts only if the history is shorter.
+		if seen := b.Now.Add(-time.Duration(c.GetLastSeenSeconds() * float64(time.Second))); seen.Before(start) {
+			return seen
 		}
 		return start
 	})
