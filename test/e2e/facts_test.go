@@ -82,7 +82,7 @@ spec:
 	}
 	// As on Kubernetes, the agent does not probe this one, so it stays ready and its sidecar responds.
 	d.workload(t, "west", "deaf", "--name", "deaf-1", "-n", "shop", "--service", "deaf", "--port", "http:8001", "--probe", "none",
-		"--", program(t)).says(t, "runs in west")
+		"--", "sleep", "600").says(t, "runs in west")
 	eventually(t, 30*time.Second, func() string {
 		d.call(t, "west", "deaf.shop.svc.cluster.local:8001", "--count", "3")
 		if out := d.try(t, "west", "", "check").stdout; !strings.Contains(out, "sidecar could not connect to the application") {
