@@ -9,10 +9,15 @@ import (
 
 // keepProblem keeps unreachable clusters, and what concerns the viewer's gateways, services or calls to external hosts.
 func keepProblem(v view, p *adminpb.Problem) bool {
+	id, _, _ := strings.Cut(p.GetId(), "#")
+	kind, subject, _ := strings.Cut(id, "/")
 	ownClient := false
 	for i, client := range p.GetClients() {
 		if namespace, _, named := strings.Cut(client, "/"); named && !v.Allows(namespace) {
 			p.Clients[i] = Hidden
+			if _, cluster, _ := strings.CutLast(client, " in "); kind == "denials" && v.AllowsObject(subject) { // the server knows these
+				p.Clients[i] = namespace + "/" + Hidden + " in " + cluster
+			}
 		} else {
 			ownClient = ownClient || named
 		}
@@ -22,8 +27,7 @@ func keepProblem(v view, p *adminpb.Problem) bool {
 	p.Services = slices.DeleteFunc(p.GetServices(), func(s string) bool {
 		return !v.AllowsObject(s) && (!ownClient || strings.Contains(s, "/"))
 	})
-	id, _, _ := strings.Cut(p.GetId(), "#")
-	switch kind, subject, _ := strings.Cut(id, "/"); {
+	switch {
 	case kind == "check":
 		return false
 	case kind == "cluster":

@@ -75,7 +75,7 @@ var rules = map[protoreflect.FullName]rule{
 	v1 + "WatchEvent":            {keep: when(keepWatchEvent)},
 	v1 + "Write":                 {plain: "kind namespace name json", keep: when(inNamespace[*adminpb.Write])},
 	v1 + "ExportServiceResponse": {plain: "to"},
-	v1 + "AuthorizeResponse":     {plain: "object path caller workload", prose: "reason", keep: when(keepRuling)},
+	v1 + "AuthorizeResponse":     {plain: "object path caller workload reason", keep: when(keepRuling)},
 
 	v1 + "Service":         {plain: "name namespace host vip", prose: "owner", keep: when(inNamespace[*adminpb.Service])},
 	v1 + "ServicePort":     {plain: "name protocol"},
@@ -111,7 +111,7 @@ var rules = map[protoreflect.FullName]rule{
 
 	v1 + "Shares":           {plain: "namespace workload host", keep: when(keepCaller[*adminpb.Shares])},
 	v1 + "ExplainResponse":  {plain: "from host path verdict warning", keep: when(keepExplanation)},
-	v1 + "ExplainStep":      {plain: "step path", prose: "decision reason object"},
+	v1 + "ExplainStep":      {plain: "step path decision reason", prose: "object", keep: when(redactStep)},
 	v1 + "ExplainRejected":  {plain: "object", prose: "reason", keep: when(aboutObject[*adminpb.ExplainRejected])},
 	v1 + "ExplainShare":     {plain: "cluster zone subset host", keep: when(keepShare)},
 	v1 + "ExplainEndpoint":  {prose: "name excluded idle"},

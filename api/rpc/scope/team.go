@@ -1,6 +1,8 @@
 package scope
 
 import (
+	"cmp"
+	"regexp"
 	"slices"
 	"strings"
 
@@ -30,7 +32,30 @@ func keepWatchEvent(v view, e *adminpb.WatchEvent) bool {
 	return e.GetObject() == nil || inNamespace(v, e.GetObject())
 }
 
+// redactAround is [Scope.Redact] for the text between the matches of a pattern.
+func (s Scope) redactAround(text string, kept *regexp.Regexp) (out string) {
+	end := 0
+	for _, at := range kept.FindAllStringIndex(text, -1) {
+		out, end = out+s.Redact(text[end:at[0]])+text[at[0]:at[1]], at[1]
+	}
+	return out + s.Redact(text[end:])
+}
+
+// places matches REGION/ZONE in the step "locality", which looks like NAMESPACE/NAME.
+var places = regexp.MustCompile(`(?:\(|the client is in )[-\w.]+/[-\w.]+`)
+
+func redactStep(v view, s *adminpb.ExplainStep) bool {
+	if s.GetStep() == "locality" {
+		s.Decision, s.Reason = v.redactAround(s.GetDecision(), places), v.redactAround(s.GetReason(), places)
+	} else {
+		s.Decision, s.Reason = v.Redact(s.GetDecision()), v.Redact(s.GetReason())
+	}
+	return true
+}
+
+// keepRuling leaves the client in the reason, because the request has named it.
 func keepRuling(v view, r *adminpb.AuthorizeResponse) bool {
+	r.Reason = v.redactAround(r.GetReason(), regexp.MustCompile(regexp.QuoteMeta(cmp.Or(r.GetCaller(), Hidden))))
 	if r.GetObject() != "" && !v.AllowsObject(r.GetObject()) {
 		r.Object, r.Path, r.Line = Hidden, "", 0
 	}
