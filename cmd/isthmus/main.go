@@ -83,9 +83,10 @@ func readCluster(ctx context.Context, from command.Kubernetes, namespace string,
 	out := &resource.Cluster{
 		Objects: read.Objects, Domain: read.ClusterDomain, Stack: read.IPStack, Findings: cluster.Findings, Planned: cluster.Planned,
 	}
-	out.Istio = api.IstioConfiguration
-	if read.Namespace != "" {
-		out.Limits = append(out.Limits, "no permission to list other namespaces: references to them are not checked")
+	if read.Namespace == "" {
+		out.Istio = api.IstioConfiguration
+	} else {
+		out.Limits = append(out.Limits, "no permission to list other namespaces: references to them are not checked, nor is Istio's meshConfig")
 	}
 	if read.NoPods {
 		out.Limits = append(out.Limits, "no permission to list pods and EndpointSlices: selectors and subsets are not checked against them")

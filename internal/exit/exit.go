@@ -38,7 +38,7 @@ const (
 )
 
 var byCode = map[string]int{
-	CodeUsage: Usage, CodeUnreachable: Unreachable, CodeTimeout: Timeout, CodeNotAllowed: NotAllowed,
+	CodeUsage: Usage, CodeUnreachable: Unreachable, CodeTimeout: Timeout, CodeNotAllowed: NotAllowed, "forbidden": NotAllowed,
 	CodeFindings: Findings, CodeDifferences: Differences, CodeInterrupted: Interrupted,
 }
 
