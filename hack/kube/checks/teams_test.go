@@ -192,7 +192,7 @@ func (u teamUser) checkCommands(t *testing.T) {
 		u.prints(t, true, "isthmus "+line, want)
 	}
 	for line, want := range map[string]string{
-		"cluster drain west --yes":                  "pods/portforward",
+		"cluster drain --yes":                       "pods/portforward",
 		"cluster token create north":                "Role isthmus-admin",
 		"trust status":                              "pods/portforward",
 		"stat service -n guest":                     "isthmus-view",
@@ -231,7 +231,7 @@ func (u teamUser) checkDashboard(t *testing.T) {
 	}
 	d := &browsedDashboard{host: login.Host, token: token}
 	for page, want := range map[string]string{
-		"status": "west", "services": "echo", "map": "echo", "problems": "", "service/shop/echo": "invoices",
+		"status": "west", "services": "echo", "map": "west", "problems": "", "service/shop/echo": "invoices",
 		"access/shop/echo": "/ns/billing/sa/invoices", "charts?namespace=shop&name=echo": "west",
 	} {
 		var data any
