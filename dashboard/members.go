@@ -20,11 +20,11 @@ func readTarget(_ context.Context, c clients, _ ask) (any, error) {
 func readMembers(ctx context.Context, c clients, _ ask) (any, error) {
 	list, err := c.federation.ListClusters(ctx, &adminpb.ListClustersRequest{})
 	if status.Code(err) == codes.FailedPrecondition { // the cluster has not joined a federation
-		return view.Members{Clusters: []view.MemberState{}}, nil
+		return view.Members{Clusters: []view.MemberState{}, Target: c.target}, nil
 	} else if err != nil {
 		return nil, err
 	}
-	out := view.Members{Clusters: []view.MemberState{}}
+	out := view.Members{Clusters: []view.MemberState{}, Target: c.target}
 	for _, m := range list.GetClusters() {
 		one := view.MemberState{Name: m.GetName(), State: m.GetState(), Drained: m.GetDrained()}
 		one.Condition, one.Health = view.ConditionOf(m)

@@ -23,6 +23,8 @@ type Members struct {
 	Clusters []MemberState `json:"clusters"` // sorted by name
 	// Rotation is the phase of the root CA rotation in progress, or empty.
 	Rotation string `json:"rotation"`
+	// Target is the CLI flags that select this control plane.
+	Target []string `json:"target"`
 }
 
 // MemberState is one of Members.

@@ -430,6 +430,7 @@ export interface MemberState {
 export interface Members {
     clusters: MemberState[];
     rotation: string;
+    target: string[];
 }
 
 // From view/chart.go
