@@ -58,7 +58,7 @@ func TestEveryUserMayOnlyGetTheWebhookPort(t *testing.T) {
 	}
 	expectValues(t, rendered, map[string]string{
 		"RoleBinding/isthmus-teams roleRef": "kind:Role name:isthmus-teams",
-		"Role/isthmus-teams rules": "[map[apiGroups:[] resourceNames:[https:isthmus-webhook:443] resources:[services/proxy] verbs:[get]]]",
+		"Role/isthmus-teams rules":          "[map[apiGroups:[] resourceNames:[https:isthmus-webhook:443] resources:[services/proxy] verbs:[get]]]",
 	})
 }
 

@@ -58,7 +58,8 @@ func sumsClients(selector *parser.VectorSelector, above []parser.Node) bool {
 	sum, _ := above[len(above)-3].(*parser.AggregateExpr)
 	call, _ := above[len(above)-2].(*parser.Call)
 	_, ranged := above[len(above)-1].(*parser.MatrixSelector)
-	if !ranged || sum == nil || sum.Op != parser.SUM || sum.Without || call == nil || call.Func.Name != "rate" && call.Func.Name != "increase" {
+	if !ranged || sum == nil || sum.Op != parser.SUM || sum.Without ||
+		call == nil || call.Func.Name != "rate" && call.Func.Name != "increase" {
 		return false
 	}
 	used := slices.Clone(sum.Grouping)
@@ -69,4 +70,5 @@ func sumsClients(selector *parser.VectorSelector, above []parser.Node) bool {
 }
 
 // serverLabel matches the labels that describe no client workload.
-var serverLabel = regexp.MustCompile(`^(destination_.*|response_.*|grpc_response_status|request_protocol|reporter|le|source_cluster|__name__)$`)
+var serverLabel = regexp.MustCompile(
+	`^(destination_.*|response_.*|grpc_response_status|request_protocol|reporter|le|source_cluster|__name__)$`)

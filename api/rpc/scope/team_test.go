@@ -12,7 +12,7 @@ import (
 func TestTeamKeepsWhatOnlyLooksLikeAnotherNamespace(t *testing.T) {
 	const caller = "spiffe://east/ns/billing/sa/invoices"
 	for want, m := range map[string]proto.Message{
-		"in eu/a; west (us/b)":     &adminpb.ExplainStep{Step: "locality", Reason: "the client is in eu/a; west (us/b) by DestinationRule vault/r"},
+		"in eu/a; west (us/b)":     &adminpb.ExplainStep{Step: "locality", Reason: "the client is in eu/a; west (us/b) by vault/r"},
 		"not allowed":              &adminpb.ExplainStep{Step: "rule", Decision: "vault/r", Reason: "not allowed (vault/p)"},
 		"allows " + caller:         &adminpb.AuthorizeResponse{Workload: "a.shop", Caller: caller, Reason: "policy vault/p allows " + caller},
 		"billing/(hidden) in east": &adminpb.Problem{Id: "denials/shop/cart", Clients: []string{"billing/vault in east"}},

@@ -61,7 +61,8 @@ func (p *Platform) teamRoutes(renewal *webhook.Renewal) map[string]http.Handler 
 	}
 	_, port, _ := net.SplitHostPort(p.config.WebhookListen) // the webhook listens there
 	return map[string]http.Handler{"GET " + kube.TeamPath: &teamPort{
-		api: p.client, port: port, certificate: renewal.Shown.Load, log: p.log, handshakes: semaphore.NewWeighted(teamHandshakes), leader: &p.teams,
+		api: p.client, port: port, certificate: renewal.Shown.Load, log: p.log,
+		handshakes: semaphore.NewWeighted(teamHandshakes), leader: &p.teams,
 	}}
 }
 

@@ -138,7 +138,7 @@ func walkMethod(t *testing.T, conn *grpc.ClientConn, method protoreflect.MethodD
 			if err != nil {
 				outcomes[j] = fmt.Sprintf("%s %s: %v; %s", status.Code(err), hint.CodeOf(err), err, hint.Of(err))
 			}
-			if j != 1 { // an error may repeat a name of its request
+			if !strings.Contains(fmt.Sprint(request), other) { // an error may repeat a name of its request; those are compared below
 				text += outcomes[j]
 			}
 			if strings.Contains(text, other) || strings.Contains(text, "private") {
@@ -149,7 +149,13 @@ func walkMethod(t *testing.T, conn *grpc.ClientConn, method protoreflect.MethodD
 			}
 			informative = informative || err == nil && strings.Contains(text, team)
 		}
-		if strings.ReplaceAll(outcomes[1], other, "nowhere") != outcomes[2] {
+		if r, ok := own[i].(*adminpb.ExplainRequest); ok && strings.Contains(r.GetFrom(), other) { // from the team's own namespace
+			_, err := callMethod(t.Context(), conn, method, r)
+			if err == nil || strings.Contains(hint.Of(err), other) {
+				t.Errorf("%s(%v) finds or suggests another namespace's client: %v; %s", name, r, err, hint.Of(err))
+			}
+		}
+		if strings.ReplaceAll(outcomes[1], other, "nowhere") != strings.ReplaceAll(outcomes[2], other, "nowhere") {
 			t.Errorf("%s(%v) reveals that it exists: %q, but otherwise %q", name, foreign[i], outcomes[1], outcomes[2])
 		}
 	}
@@ -173,7 +179,8 @@ func requestsAbout(method protoreflect.MethodDescriptor, team string) []proto.Me
 		field, base := fields.Get(i), out
 		values := choices[field.Name()]
 		if field.Name() == "changes" {
-			values = []any{nil, "cluster:west=gone", "workload:" + team + "/" + api + "-1=gone", "weight:" + team + "/" + api + ":" + team + "-v1=100"}
+			object := team + "/" + api
+			values = []any{nil, "cluster:west=gone", "workload:" + object + "-1=gone", "weight:" + object + ":" + team + "-v1=100"}
 		}
 		if len(values) > 0 {
 			out = nil
