@@ -34,7 +34,7 @@ func TestRestrictedViewerGetsBanners(t *testing.T) {
 		}},
 		adminrpc.Trust_TrustStatus_FullMethodName: &adminpb.TrustStatusResponse{Phase: "soak"},
 	}}
-	a, err := findFor(scope.Scope{}, "members")
+	a, err := findFor(scope.Of("shop"), "members")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -44,7 +44,7 @@ func TestRestrictedViewerGetsBanners(t *testing.T) {
 	}
 	got, err := json.Marshal(page)
 	want := `{"clusters":[{"name":"east","state":"ready","condition":"ready","health":"well","drained":true,"services":null},` +
-		`{"name":"west","state":"dead","condition":"dead","health":"down","drained":false,"services":null}],"rotation":"soak"}`
+		`{"name":"west","state":"dead","condition":"dead","health":"down","drained":false,"services":null}],"rotation":"soak","target":null}`
 	if err != nil || string(got) != want {
 		t.Errorf("got  %s, %v\nwant %s", got, err, want)
 	}

@@ -109,7 +109,7 @@ func TestPast(t *testing.T) {
 	for _, d := range r.GetDifferences() {
 		told[d.GetKind()+" "+d.GetName()+" "+d.GetCluster()] = d.GetBefore() + " > " + d.GetAfter()
 	}
-	for what, want := range map[string]string{"Endpoints shop/reviews west": "1/1 > 0/1", "VirtualService shop/reviews ": "applied > ", "Cluster west ": "ready > " + state(0)} {
+	for what, want := range map[string]string{"Endpoints shop/reviews west": "1/1 > 0/1", "VirtualService shop/reviews ": "applied > ", "Cluster west ": "ready > control plane unreachable"} {
 		if told[what] != want {
 			t.Errorf("%s: %q, want %q; all that is told: %v", what, told[what], want, told)
 		}
