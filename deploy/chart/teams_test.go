@@ -56,9 +56,10 @@ func TestEveryUserMayOnlyGetTheWebhookPort(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+	const rules = "[map[apiGroups:[] resourceNames:[https:isthmus-webhook:443] resources:[services/proxy] verbs:[get]]]"
 	expectValues(t, rendered, map[string]string{
 		"RoleBinding/isthmus-teams roleRef": "kind:Role name:isthmus-teams",
-		"Role/isthmus-teams rules":          "[map[apiGroups:[] resourceNames:[https:isthmus-webhook:443] resources:[services/proxy] verbs:[get]]]",
+		"Role/isthmus-teams rules":          rules,
 	})
 }
 

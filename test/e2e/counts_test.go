@@ -413,7 +413,9 @@ func (b *countBooks) compareTables(t *testing.T) {
 		}
 		shown[table].add(c, key...)
 	}
-	cluster := func(text string) string { return strings.FieldsFunc(text, func(r rune) bool { return r < 'a' || r > 'z' })[0] }
+	cluster := func(text string) string {
+		return strings.FieldsFunc(text, func(r rune) bool { return r < 'a' || r > 'z' })[0]
+	}
 	for _, r := range pages[paths[0]]["services"] {
 		name := strings.TrimPrefix(r["Service"], "shop/")
 		r.checkVerdict(t, "the service "+name, b.want.by(wordService)[name])

@@ -20,7 +20,10 @@ func TestProblemsNameOnlyTheViewersNamespaces(t *testing.T) {
 		{Id: "cluster/west", Errors: 777, Services: []string{"9bank/secret", "shop/pay"}, Failovers: []*adminpb.Failover{
 			{Namespace: "9bank", Name: "secret", Errors: 777}, {Namespace: "shop", Name: "pay", Clusters: []string{"east"}},
 		}},
-		{Id: "calls/api.example.com#2", Cause: "blocked: secret.test", Errors: 777, Services: []string{"api.example.com"}, Clients: []string{own}},
+		{
+			Id: "calls/api.example.com#2", Cause: "blocked: secret.test", Errors: 777,
+			Services: []string{"api.example.com"}, Clients: []string{own},
+		},
 	}}
 	view{Scope: Of("shop")}.filter(list.ProtoReflect())
 	var ids []string

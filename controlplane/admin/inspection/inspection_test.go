@@ -300,7 +300,8 @@ func TestMemberListsClientsOnlyWithAGrant(t *testing.T) {
 				Destination: traffic.Party{Cluster: "east", Principal: "east.fed.test/ns/shop/sa/reviews"},
 			}, oneRequest())
 		}
-		got := Member{Snapshot: f.Snapshot, Window: f.Window}.ListClients("west", &peerrpc.ListClientsRequest{Namespace: "shop", Name: "reviews", WindowMs: 6e4})
+		request := &peerrpc.ListClientsRequest{Namespace: "shop", Name: "reviews", WindowMs: 6e4}
+		got := Member{Snapshot: f.Snapshot, Window: f.Window}.ListClients("west", request)
 		if len(got.GetClients()) != want || got.GetHidden() != (want == 0) || got.GetPartial() != (want == 1) {
 			t.Errorf("with %s: %v", include, got)
 		}

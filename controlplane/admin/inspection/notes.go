@@ -61,7 +61,7 @@ var (
 var (
 	noteNoEffect       = note{"noEffect", "No workload that was checked would have other policies through {names}."}
 	noteIdle           = note{"idle", "No client of these workloads was observed: {names}."}
-	noteRecalled       = note{"recalled", "Clients from before the control plane started were checked too, without their counts, for: {names}."}
+	noteRecalled       = note{"recalled", "Clients from before the control plane started were checked too, without counts, for: {names}."}
 	noteTooMany        = note{"tooMany", "There are too many clients, so not all were checked for: {names}."}
 	noteGatewayClients = note{"gatewayClients", "The clients of these gateways were not checked, because metrics do not name them: {names}."}
 	noteGone           = note{"gone", "These workloads used passthrough, but were not checked, because they are not running: {names}."}

@@ -22,7 +22,7 @@ func (c *Cluster) RecordEvents(ctx context.Context, federation Federation, event
 	state, peers, proxies := c.State.Watch(ctx), federation.Watch(ctx), c.Proxies.XDS.WatchStandings(ctx)
 	last := c.moment(federation, nil, true)
 	events.Add(time.Now(), event.Step(nil, last)...) // a follower that becomes the leader is ready already
-	var held <-chan time.Time // fires when a warning that waits for a renewing proxy is due
+	var held <-chan time.Time                        // fires when a warning that waits for a renewing proxy is due
 	for {
 		others := false
 		select {
