@@ -70,7 +70,7 @@ export function AccessPage({ data: a }: { data: Access }) {
       <h2>{t('suggestedPolicy')}</h2>
       {a.policyYaml && <p>{t('suggestedAbout')}</p>}
       <Notes of={a.notes.filter((n) => !n.gap)} />
-      {a.policyYaml && <><Yaml text={a.policyYaml} name={name + '-clients'} /><Command text={sh`isthmus policy suggest ${name} -n ${namespace}`} /></>}
+      {a.policyYaml && <><Yaml text={a.policyYaml} name={name + '-clients'} /><Command text={sh`isthmus authz suggest ${name} -n ${namespace}`} /></>}
     </>
   )
 }
