@@ -49,7 +49,10 @@ func (q *question) restrictions(t target) (out []string) {
 			out = append(out, fmt.Sprintf("cluster %s is outside the boundary (%s)", e.Cluster, v.By))
 			continue
 		}
-		if v.Drained {
+		switch {
+		case e.Remote != nil && e.Remote.Drained || e.Local != nil && e.Local.Export != nil && e.Local.Export.Drained:
+			out = append(out, fmt.Sprintf("the service is drained in cluster %s", e.Cluster))
+		case v.Drained:
 			out = append(out, fmt.Sprintf("cluster %s is drained", e.Cluster))
 		}
 		if own != nil && i >= len(own.Exporters) {

@@ -123,3 +123,16 @@ func TestBackendThatOptsOutStaysLocal(t *testing.T) {
 		}
 	}
 }
+
+func TestLocalityNamesWhatIsDrained(t *testing.T) {
+	for want, change := range map[string]func(*mesh.Catalogue, *mesh.ExportedService){
+		"cluster west is drained":                isDrained,
+		"the service is drained in cluster west": func(_ *mesh.Catalogue, e *mesh.ExportedService) { e.Drained = true },
+	} {
+		updates := slices.Concat(changed(westExports("", payServices...), change), eastHas("pay pod exported"))
+		_, answer := servedBy(t, eastWith(t, updates), "caller-eu-a", payEverywhere)
+		if got := step(t, answer, explain.Locality).Reason; !strings.Contains(got, want) {
+			t.Errorf("the locality step says %q, want a mention of %q", got, want)
+		}
+	}
+}
