@@ -36,7 +36,7 @@ const scenarios: Scenario[] = [
   { name: 'killed-cluster', fault: ['demo', 'fault', 'kill', 'north'], repair: ['demo', 'fault', 'restore', 'north'], lost: 'north', why: /north is (unreachable|dead).*shop\/reviews served by \w+/s },
   {
     name: 'denied-client', fault: ['--cluster', 'east', 'apply', '-f', denial], called: ['storefront'], harms: ['storefront'],
-    why: /denied by authorization.* shop\/no-callers\s+Clients\s+shop\/caller\S* in east/,
+    why: /denied by authorization.* shop\/no-callers in east\s+Clients\s+shop\/caller\S* in east/,
   },
 ]
 
