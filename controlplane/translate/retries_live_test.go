@@ -2,13 +2,16 @@ package translate_test
 
 import (
 	"bytes"
+	"errors"
 	"fmt"
 	"io"
 	"net"
 	"net/http"
 	"strings"
 	"sync/atomic"
+	"syscall"
 	"testing"
+	"time"
 
 	"isthmus.dev/isthmus/config"
 	"isthmus.dev/isthmus/controlplane/allocate"
@@ -32,6 +35,11 @@ func serveAt(t *testing.T, ip string, server *http.Server) {
 // serveOn frees the address when the test ends, so that the next subtest can bind it.
 func serveOn(t *testing.T, address string, server *http.Server) {
 	listener, err := net.Listen("tcp", address)
+	// Subtests reuse their addresses. A process that a parallel test is starting holds a copy of the closed listener until its exec.
+	for late := time.Now().Add(10 * time.Second); errors.Is(err, syscall.EADDRINUSE) && time.Now().Before(late); {
+		time.Sleep(10 * time.Millisecond)
+		listener, err = net.Listen("tcp", address)
+	}
 	if err != nil {
 		t.Fatal(err)
 	}
