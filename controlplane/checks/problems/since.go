@@ -44,7 +44,7 @@ func (s *signs) shownBy(r *telemetry.Row, self mesh.ClusterName) bool {
 		return false
 	case r.Denial.Reason != "":
 		return string(r.Denial.Reason) == s.reason && r.Denial.Policy == s.scope
-	case s.denied: // another cluster reports only while somebody looks, but this cluster's clients see its responses
+	case s.denied: // another cluster reports only while its metrics are queried, but this cluster's clients see its responses
 		return r.From == self && s.to != self && (r.Code == 403 || r.GRPC == "7")
 	}
 	if !r.Failed() {
