@@ -101,12 +101,8 @@ func (s *Server) admitted(e endpoint) http.Handler {
 		if errors.Is(err, errNotLoggedIn) {
 			number = http.StatusUnauthorized
 		}
-		refuse(w, number, codeOf(err), status.Convert(err).Message(), hint.Of(err))
+		refuse(w, number, cmp.Or(hint.CodeOf(err), strings.ToLower(status.Code(err).String())), status.Convert(err).Message(), hint.Of(err))
 	})
-}
-
-func codeOf(err error) string {
-	return cmp.Or(hint.CodeOf(err), strings.ToLower(status.Code(err).String()))
 }
 
 // reauthenticateEvery is how often the user of an open stream is checked.

@@ -11,6 +11,7 @@ import (
 	"log/slog"
 	"maps"
 	"slices"
+	"strings"
 	"sync"
 	"time"
 
@@ -247,7 +248,8 @@ func (f *feeds) rest(now time.Time) time.Duration {
 func newEvent(a ask, text []byte, err error) event {
 	if err != nil {
 		text, _ = json.Marshal(map[string]string{ // strings can always be written
-			"code": codeOf(err), "message": status.Convert(rpcerror.Status(err)).Message(), "hint": hint.Of(err),
+			"code":    cmp.Or(hint.CodeOf(err), strings.ToLower(status.Code(err).String())),
+			"message": status.Convert(rpcerror.Status(err)).Message(), "hint": hint.Of(err),
 		})
 	}
 	sum := sha256.Sum256(fmt.Appendf(nil, "%#v %t %s", a, err != nil, text))

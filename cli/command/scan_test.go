@@ -14,7 +14,7 @@ import (
 )
 
 // passedOn matches the expressions that hand on a code from elsewhere. Any other must lead to string constants.
-var passedOn = regexp.MustCompile(`^((hint\.CodeOf|codeOf)\(.*\)|\w+\.(ID|Code|GetId\(\)|GetReason\(\)|CheckID\(\)))$`)
+var passedOn = regexp.MustCompile(`^(hint\.CodeOf\(.*\)|\w+\.(ID|Code|GetId\(\)|GetReason\(\)|CheckID\(\)))$`)
 
 // A declaration is a top-level declaration of the product's source.
 type declaration struct {
