@@ -11,7 +11,7 @@ try {
   for await (const line of createInterface({ input: process.stdin })) {
     const [path = '', ...file] = line.split(' ')
     await page.goto(new URL(path, url).href)
-    await page.locator('main table').first().waitFor({ state: 'attached' })
+    await page.locator('main table, .verdict-line:not(.stale)').first().waitFor({ state: 'attached' }) // one cluster's overview has no table
     await page.waitForTimeout(1000) // charts load after the tables
     await page.screenshot({ path: file.join(' '), fullPage: true })
     console.log((await page.locator('body').innerText()).replace(/\s+/g, ' '))

@@ -47,4 +47,5 @@ func TestDashboardWithPrometheus(t *testing.T) {
 	query := url.Values{"expression": {requests}, "since": {"5m"}, "at": {then.UTC().Format(time.RFC3339)}}
 	d.screenshot(t, "/query?"+query.Encode(), "query", fmt.Sprintf(" %d %s ", sent, then.Format(time.TimeOnly)))
 	d.screenshot(t, "/service/shop/visitor?since=6h", "service", "720h")
+	d.screenshot(t, "/overview", "overview", "east")
 }
