@@ -231,6 +231,9 @@ func (m *maker) message(into proto.Message) bool {
 
 // secondsFor copies a spec with every duration in the one form protojson reads.
 func secondsFor(s schema, n *yaml.Node) *yaml.Node {
+	if n.Kind == yaml.ScalarNode && s.shape() != shapeDuration {
+		return n
+	}
 	c := *n
 	c.Content = slices.Clone(n.Content)
 	switch {

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"math"
 	"slices"
+	"strconv"
 	"unicode/utf8"
 
 	"go.yaml.in/yaml/v3"
@@ -199,15 +200,15 @@ func toJSON(n *yaml.Node) (any, error) {
 	case "!!null":
 		return nil, nil
 	case "!!bool", "!!int", "!!float":
+		if _, err := strconv.Atoi(n.Value); err == nil && n.Tag == "!!int" && json.Valid([]byte(n.Value)) {
+			return json.Number(n.Value), nil
+		}
 		var v any
 		if err := n.Decode(&v); err != nil {
 			return nil, fmt.Errorf("line %d: %w", n.Line, err)
 		}
 		if f, ok := v.(float64); ok && (math.IsInf(f, 0) || math.IsNaN(f)) {
 			return nil, fmt.Errorf("line %d: %q is not a valid JSON number", n.Line, n.Value)
-		}
-		if _, ok := v.(int); ok && n.Tag == "!!int" && json.Valid([]byte(n.Value)) {
-			return json.Number(n.Value), nil
 		}
 		return v, nil
 	}

@@ -20,7 +20,7 @@ const (
 	bytesPerValue = 64
 )
 
-// expander copies the objects of one file, resolving aliases and merge keys within limits.
+// expander resolves the aliases and merge keys in the objects of one file, within limits.
 type expander struct {
 	// lossy reports that U+FFFD in the text replaces bytes that were not UTF-8.
 	lossy bool
@@ -33,11 +33,11 @@ type expander struct {
 	overridden []*yaml.Node
 }
 
-// expand returns a copy of n that has no aliases, merge keys or duplicate keys.
+// expand returns n without aliases, merge keys or duplicate keys. It changes n, except what an alias can refer to.
 func (e *expander) expand(n *yaml.Node) (*yaml.Node, *yamlstream.Error) {
 	allowed := min(maxCopies, e.fileCopies)
 	e.nodes, e.copies, e.overridden = maxNodes, allowed, nil
-	out, err := e.copy(n, maxDepth, false)
+	out, err := e.resolve(n, maxDepth, false, false)
 	e.fileCopies -= allowed - max(0, e.copies)
 	return out, err
 }
@@ -46,8 +46,8 @@ func errorAt(n *yaml.Node, fix, format string, args ...any) *yamlstream.Error {
 	return &yamlstream.Error{Line: n.Line, Problem: fmt.Sprintf(format, args...), Fix: fix}
 }
 
-// copy copies n. repeated reports that n is part of what an alias refers to.
-func (e *expander) copy(n *yaml.Node, depth int, repeated bool) (*yaml.Node, *yamlstream.Error) {
+// resolve expands n. repeated reports that an alias led to n, and anchored that an enclosing value has an anchor.
+func (e *expander) resolve(n *yaml.Node, depth int, repeated, anchored bool) (*yaml.Node, *yamlstream.Error) {
 	if repeated {
 		if e.copies -= 1 + len(n.Value)/bytesPerValue; e.copies < 0 {
 			return nil, errorAt(n, "use fewer aliases, or split the file", "YAML aliases (*name) expand to more than the limit for an object (%d values) or a file", maxCopies)
@@ -61,24 +61,28 @@ func (e *expander) copy(n *yaml.Node, depth int, repeated bool) (*yaml.Node, *ya
 	case e.lossy && strings.ContainsRune(n.Value, utf8.RuneError):
 		return nil, yamlstream.NotText(n)
 	case n.Kind == yaml.AliasNode:
-		out, err := e.copy(n.Alias, depth-1, true)
+		out, err := e.resolve(n.Alias, depth-1, true, true)
 		if err == nil {
 			out.Line = n.Line
 		}
 		return out, err
 	}
-	out := &yaml.Node{Kind: n.Kind, Tag: n.ShortTag(), Value: n.Value, Line: n.Line, Style: n.Style}
-	for _, child := range n.Content {
-		c, err := e.copy(child, depth-1, repeated)
+	anchored = anchored || n.Anchor != ""
+	if anchored {
+		n = &yaml.Node{Kind: n.Kind, Tag: n.Tag, Value: n.Value, Line: n.Line, Style: n.Style, Content: slices.Clone(n.Content)}
+	}
+	n.Tag = n.ShortTag()
+	for i, child := range n.Content {
+		c, err := e.resolve(child, depth-1, repeated, anchored)
 		if err != nil {
 			return nil, err
 		}
-		out.Content = append(out.Content, c)
+		n.Content[i] = c
 	}
 	if n.Kind == yaml.MappingNode {
-		return out, e.resolveKeys(out)
+		return n, e.resolveKeys(n)
 	}
-	return out, nil
+	return n, nil
 }
 
 // resolveKeys applies the merge keys of a mapping and removes repeated entries. Entries apply in order, as in kubectl, so a merge
@@ -106,10 +110,9 @@ func (e *expander) resolveKeys(n *yaml.Node) *yamlstream.Error {
 		return nil
 	}
 	for i := 0; i+1 < len(pairs); i += 2 {
-		key, value := pairs[i], pairs[i+1]
-		entriesOf, err := entriesFor(key, value)
+		entriesOf, err := entriesFor(pairs[i : i+2])
 		for j := 0; j < len(entriesOf) && err == nil; j += 2 {
-			err = set(entriesOf[j], entriesOf[j+1], key.Tag != "!!merge")
+			err = set(entriesOf[j], entriesOf[j+1], pairs[i].Tag != "!!merge")
 		}
 		if err != nil {
 			return err
@@ -119,7 +122,8 @@ func (e *expander) resolveKeys(n *yaml.Node) *yamlstream.Error {
 }
 
 // entriesFor returns the keys and values that one entry of a mapping stands for, from the lowest precedence to the highest.
-func entriesFor(key, value *yaml.Node) ([]*yaml.Node, *yamlstream.Error) {
+func entriesFor(pair []*yaml.Node) ([]*yaml.Node, *yamlstream.Error) {
+	key, value := pair[0], pair[1]
 	switch {
 	case key.Kind == yaml.MappingNode && key.Style == yaml.FlowStyle:
 		return nil, errorAt(key, yamlstream.TemplateFix, "%s", yamlstream.Template)
@@ -128,7 +132,7 @@ func entriesFor(key, value *yaml.Node) ([]*yaml.Node, *yamlstream.Error) {
 	case key.Style == 0 && (strings.HasPrefix(key.Value, "\u00a0") || strings.Contains(key.Value, ":\u00a0")):
 		return nil, errorAt(key, yamlstream.NoBreakSpaceFix, "%s", yamlstream.NoBreakSpace)
 	case key.Tag != "!!merge":
-		return []*yaml.Node{key, value}, nil
+		return pair, nil
 	}
 	sources := []*yaml.Node{value}
 	if value.Kind == yaml.SequenceNode {
