@@ -8,19 +8,21 @@ import (
 	"go.yaml.in/yaml/v3"
 
 	"isthmus.dev/isthmus/config/istio"
+	"isthmus.dev/isthmus/mesh"
 )
 
-// IstioConfiguration returns Istio's meshConfigs and root certificate in files. [Decode] skips these objects, and reports
-// the documents that cannot be read.
-func IstioConfiguration(files []File, defaultNamespace string) (out istio.Configuration) {
-	in := reader{r: &report{}, each: func(doc document) {
+// DecodeWithIstio is [DecodeForKubernetes] that also returns Istio's meshConfigs and root certificate, which are not among the
+// objects. Those without a namespace are in istioNamespace.
+func DecodeWithIstio(files []File, defaultNamespace, istioNamespace string) ([]Object, []mesh.Finding, istio.Configuration) {
+	var out istio.Configuration
+	objects, findings := decodeFiles(files, defaultNamespace, true, func(doc document) {
 		field := istioField(doc.root)
 		if field == "" {
 			return
 		}
 		meta := child(doc.root, "metadata")
 		s := istio.Source{
-			Kind: text(doc.root, "kind"), Namespace: cmp.Or(text(meta, "namespace"), defaultNamespace, "default"), Name: text(meta, "name"),
+			Kind: text(doc.root, "kind"), Namespace: cmp.Or(text(meta, "namespace"), istioNamespace, "default"), Name: text(meta, "name"),
 			File: doc.file, Line: doc.root.Line,
 		}
 		value := child(doc.root, field)
@@ -37,11 +39,8 @@ func IstioConfiguration(files []File, defaultNamespace string) (out istio.Config
 			s.Text = text(value, istio.MeshKey)
 		}
 		out.MeshConfigs = append(out.MeshConfigs, s)
-	}}
-	for _, f := range files {
-		in.read(f)
-	}
-	return out
+	})
+	return objects, findings, out
 }
 
 // Documents returns the objects of every kind in files, as decoded JSON. It omits those that cannot be read.

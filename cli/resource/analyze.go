@@ -11,6 +11,7 @@ import (
 	"isthmus.dev/isthmus/api/adminpb"
 	"isthmus.dev/isthmus/cli/command"
 	"isthmus.dev/isthmus/config"
+	"isthmus.dev/isthmus/config/istio"
 	"isthmus.dev/isthmus/internal/exit"
 	"isthmus.dev/isthmus/internal/hint"
 	"isthmus.dev/isthmus/internal/terminal"
@@ -76,19 +77,25 @@ The exit code is 79 if any finding is an error. docs/reference/findings.md expla
 	return command.Interruptible(g.Dated(c))
 }
 
-// decoded are the objects of the files, and what is wrong with each document alone. It omits remarks about the Services that
-// Kubernetes creates, which users do not edit.
-func decoded(request *adminpb.ApplyRequest, domain mesh.ClusterDomain, stack ipstack.Stack) ([]config.Object, []mesh.Finding) {
+// decoded returns the objects of the files, what is wrong with each document alone, and Istio's configuration with the MeshSettings
+// among the objects. It omits remarks about the Services that Kubernetes creates, which users do not edit.
+func decoded(g *command.Globals, request *adminpb.ApplyRequest, domain mesh.ClusterDomain, stack ipstack.Stack,
+) ([]config.Object, []mesh.Finding, istio.Configuration) {
 	files := filesOf(request)
 	for i := range files {
 		files[i].ClusterDomain, files[i].IPStack = domain, stack
 	}
-	objects, findings := config.DecodeForKubernetes(files, request.GetDefaultNamespace())
+	unset := istio.Namespaces(g.IstioNamespaces)[0] // an IstioOperator often has no namespace
+	objects, findings, installed := config.DecodeWithIstio(files, request.GetDefaultNamespace(), unset)
+	installed = installed.Within(g.IstioNamespaces)
+	if i := slices.IndexFunc(objects, func(o config.Object) bool { return o.Kind == config.KindMeshSettings }); i >= 0 {
+		installed.Settings = objects[i].JSON
+	}
 	return objects, slices.DeleteFunc(findings, func(f mesh.Finding) bool {
 		service, ok := strings.CutPrefix(f.Object, config.KindService+" ")
 		namespace, name, _ := strings.Cut(service, "/")
 		return f.Level != mesh.LevelError && ok && mesh.ServiceName{Namespace: namespace, Name: name}.IsKubernetesOwn()
-	})
+	}), installed
 }
 
 func filesOf(request *adminpb.ApplyRequest) []config.File {
@@ -98,8 +105,8 @@ func filesOf(request *adminpb.ApplyRequest) []config.File {
 // analyzeAlone checks files without a cluster, and says why.
 func analyzeAlone(g *command.Globals, offline Config, request *adminpb.ApplyRequest, domain mesh.ClusterDomain, reason string) error {
 	g.Printer.Progressf("%s: checking the files without any cluster's configuration", reason)
-	objects, findings := decoded(request, domain, ipstack.Dual) // the files may be for a cluster of either family
-	findings = append(findings, comparedInFiles(istioInFiles(g, request, objects))...)
+	objects, findings, installed := decoded(g, request, domain, ipstack.Dual) // the files may be for a cluster of either family
+	findings = append(findings, comparedInFiles(installed)...)
 	return printAnalyzed(&g.Printer, docOfFound(append(findings, offline.Analyze(nil, objects)...)))
 }
 
@@ -122,8 +129,8 @@ func analyzeKubernetes(ctx context.Context, g *command.Globals, offline Config, 
 		g.Printer.Progressf("%s", limit)
 	}
 	if len(request.GetFiles()) > 0 {
-		objects, found := decoded(request, cluster.Domain, cluster.Stack)
-		found = append(found, comparedInCluster(ctx, g, istioInFiles(g, request, objects), cluster)...)
+		objects, found, installed := decoded(g, request, cluster.Domain, cluster.Stack)
+		found = append(found, comparedInCluster(ctx, g, installed, cluster)...)
 		return printAnalyzed(&g.Printer, docOfFound(append(found, cluster.Planned(objects)...)))
 	}
 	g.Printer.Progressf("%s read", terminal.Count(cluster.Objects, "object"))

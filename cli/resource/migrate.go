@@ -80,9 +80,9 @@ Istio's meshConfig is missing, unreadable or contradictory, or if its root certi
 
 func filesToMigrate(g *command.Globals, offline Config, request *adminpb.ApplyRequest, domain mesh.ClusterDomain) migrate.Input {
 	documents := config.Documents(filesOf(request))
-	objects, findings := decoded(request, domain, installation.StackOf(documents))
+	objects, findings, installed := decoded(g, request, domain, installation.StackOf(documents))
 	in := migrate.Input{
-		Istio: istioInFiles(g, request, objects), Objects: documents, DefaultNamespace: g.NamespaceOrDefault(),
+		Istio: installed, Objects: documents, DefaultNamespace: g.NamespaceOrDefault(),
 		Findings: findings, ClusterDomain: domain,
 	}
 	// The decoded objects stand for those after the move, because their findings name a file and a line.
@@ -149,16 +149,6 @@ func clusterToMigrate(ctx context.Context, g *command.Globals, offline Config, d
 		in.Unchecked = append(in.Unchecked, "whether Istio's CA has certified the Isthmus root CA: "+err.Error())
 	}
 	return in, nil
-}
-
-// istioInFiles returns Istio's configuration in the files, with the MeshSettings among their objects.
-func istioInFiles(g *command.Globals, request *adminpb.ApplyRequest, objects []config.Object) istio.Configuration {
-	unset := istio.Namespaces(g.IstioNamespaces)[0] // an IstioOperator often has no namespace
-	out := config.IstioConfiguration(filesOf(request), unset).Within(g.IstioNamespaces)
-	if i := slices.IndexFunc(objects, func(o config.Object) bool { return o.Kind == config.KindMeshSettings }); i >= 0 {
-		out.Settings = objects[i].JSON
-	}
-	return out
 }
 
 // compared returns what MeshSettings lacks of Istio's meshConfig.
