@@ -69,6 +69,9 @@ type Globals struct {
 	contextIsDemo  bool          // --context has set Cluster
 	defaultContext func() string // evaluated once, at its first use
 
+	inputs  [][]byte // the files that were read
+	ballast []byte   // see ballastPerByte
+
 	mentioned []string    // words of the arguments and files that may be namespaces
 	team      scope.Scope // empty unless the user has only namespace permissions
 }

@@ -36,6 +36,10 @@ func (f *Files) AddFlags(c *cobra.Command) {
 // timeoutPerMiB extends the default --timeout for large input. On Kubernetes, each object takes several API requests.
 const timeoutPerMiB = 2 * time.Minute
 
+// Parsing YAML leaves a hundred times its size in garbage, and little that lives, so the collector would run almost constantly.
+// A ballast that is never written takes no memory itself, and lets the heap grow by its size before each collection.
+const ballastPerByte, maxBallast = 32, 32 << 20
+
 // Read reads the files of -f and then those of args, which is where a shell puts all but the first match of -f *.yaml.
 // It reads a file once, however many paths lead to it, and fails if the files exceed limit bytes together.
 // Unless --timeout is set, it extends the timeout in proportion to the input.
@@ -63,6 +67,7 @@ func (f *Files) Read(c *cobra.Command, g *Globals, args []string, limit int) ([]
 			files = append(files, File{Name: strings.ToValidUTF8(name, "\uFFFD"), Data: data})
 		}
 	}
+	g.ballast = make([]byte, min(total, maxBallast/ballastPerByte)*ballastPerByte)
 	g.Timeout = g.Patience(c, g.Timeout+time.Duration(total>>10)*timeoutPerMiB>>10)
 	return files, nil
 }

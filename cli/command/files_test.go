@@ -5,6 +5,7 @@ import (
 	"io"
 	"os"
 	"path/filepath"
+	"runtime"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -102,4 +103,22 @@ func TestFirstSignalEndsReadingAndComputing(t *testing.T) {
 			}
 		}
 	})
+}
+
+func TestLargeInputDefersGarbageCollection(t *testing.T) {
+	var globals *Globals
+	build := func(g *Globals) *cobra.Command {
+		globals = g
+		return listFiles(g)
+	}
+	if out, code := runCommand(t.Context(), strings.NewReader(strings.Repeat("#\n", 1<<19)), build, "-"); code != 0 {
+		t.Fatal(out)
+	}
+	runtime.GC()
+	var stats runtime.MemStats
+	runtime.ReadMemStats(&stats)
+	if stats.NextGC < 32<<20 {
+		t.Errorf("the next collection starts at %d bytes, want at least 32 MiB", stats.NextGC)
+	}
+	runtime.KeepAlive(globals)
 }

@@ -64,7 +64,7 @@ func (g *Globals) Read(name string, most int64) ([]byte, error) {
 	case int64(len(raw)) > most:
 		return nil, tooLarge(name+" is", most)
 	}
-	g.mention(namespacePattern, raw)
+	g.inputs = append(g.inputs, raw)
 	return raw, nil
 }
 

@@ -80,6 +80,9 @@ func (g *Globals) asTeam(ctx context.Context, teams Teams, denied error) (func(c
 }
 
 func (g *Globals) findNamespaces(ctx context.Context, teams Teams) ([]string, error) {
+	for _, text := range g.inputs {
+		g.mention(namespacePattern, text)
+	}
 	found, err := teams.TeamNamespaces(ctx, g.mentioned)
 	switch {
 	case err != nil:
