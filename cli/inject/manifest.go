@@ -13,9 +13,8 @@ import (
 	"unicode"
 	"unicode/utf8"
 
-	jsonpatch "gopkg.in/evanphx/json-patch.v4"
+	"go.yaml.in/yaml/v2"
 	kubejson "k8s.io/apimachinery/pkg/util/json"
-	"sigs.k8s.io/yaml"
 
 	"isthmus.dev/isthmus/config"
 	"isthmus.dev/isthmus/controlplane/inject"
@@ -120,7 +119,15 @@ func one(reader *yamlstream.Reader, document yamlstream.Document, isItem bool, e
 	if !document.JSON && !isItem && !slices.ContainsFunc(results, func(r Result) bool { return r.Left == "" }) {
 		return document.Text, results, nil
 	}
-	out, err := yaml.Marshal(object)
+	// This is kubectl's conversion, except that kubectl reads the JSON with the slower YAML parser.
+	var plain any
+	if text, err = json.Marshal(object); err == nil {
+		err = kubejson.Unmarshal(text, &plain)
+	}
+	if err != nil {
+		return nil, nil, err
+	}
+	out, err := yaml.Marshal(plain)
 	return out, results, err
 }
 
@@ -197,22 +204,8 @@ func into(object map[string]any, edit editor) (*Result, error) {
 	} else if decision.Skipped != "" {
 		return nil, hint.Wrap(fmt.Errorf("%s has two proxies: %s", out.Object, decision.Skipped), "inject only one mesh's proxy into the original manifest")
 	}
-	after, err := apply(text, decision.Patch)
-	if err != nil {
+	if _, err := inject.Apply(template, decision.Patch); err != nil {
 		return nil, fmt.Errorf("%s: %w", out.Object, err)
 	}
-	clear(template)
-	return out, kubejson.Unmarshal(after, &template)
-}
-
-func apply(document []byte, changes []inject.Operation) ([]byte, error) {
-	text, err := json.Marshal(changes)
-	if err != nil {
-		return nil, err
-	}
-	patch, err := jsonpatch.DecodePatch(text)
-	if err != nil {
-		return nil, err
-	}
-	return patch.Apply(document)
+	return out, nil
 }

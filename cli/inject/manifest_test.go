@@ -5,6 +5,9 @@ import (
 	"strings"
 	"testing"
 
+	kubejson "k8s.io/apimachinery/pkg/util/json"
+	"sigs.k8s.io/yaml"
+
 	"isthmus.dev/isthmus/controlplane/inject"
 	"isthmus.dev/isthmus/deploy/chart"
 )
@@ -158,5 +161,31 @@ func TestHelmValuesReachTheInjector(t *testing.T) {
 		if !strings.Contains(string(out), want) {
 			t.Errorf("%q is missing:\n%s", want, out)
 		}
+	}
+}
+
+func TestOutputIsFormattedAsByKubectl(t *testing.T) {
+	const pod = `{"kind":"Pod","spec":{"containers":[{"name":"c"}]},"a10":[1000000.0,1.5,1e21,-0.0,9007199254740993,null,[],{}],"a9":` +
+		`["yes","1:30","010","2001-01-01","","a\nb\n","<\u2028\u00e9\t>",` +
+		`"a long sentence that has to be folded, as it has more than eighty characters"]}`
+	out, _, err := Inject([]byte(pod), inject.Config{})
+	if err != nil {
+		t.Fatal(err)
+	}
+	var object map[string]any
+	if err := kubejson.Unmarshal([]byte(pod), &object); err != nil {
+		t.Fatal(err)
+	}
+	delete(object, "spec")
+	if want, err := yaml.Marshal(object); err != nil || !strings.HasPrefix(string(out), string(want)) {
+		t.Errorf("got\n%s\nwant it to start with\n%s\nerror: %v", out, want, err)
+	}
+}
+
+func TestInjectAllocatesLessThanParsingAndPrintingItsOutput(t *testing.T) {
+	var out []byte
+	got := testing.AllocsPerRun(3, func() { out, _, _ = Inject([]byte("{kind: Pod, spec: {containers: [{name: c}]}}"), inject.Config{}) })
+	if limit := testing.AllocsPerRun(3, func() { _, _ = yaml.JSONToYAML(out) }); len(out) == 0 || got > limit {
+		t.Errorf("%v allocations for %d bytes, want at most %v", got, len(out), limit)
 	}
 }

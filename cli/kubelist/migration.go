@@ -3,7 +3,6 @@ package kubelist
 import (
 	"cmp"
 	"context"
-	"encoding/json"
 	"fmt"
 	"slices"
 	"strings"
@@ -138,11 +137,7 @@ func (c Client) DenyingPlaintext(ctx context.Context) ([]mesh.Finding, error) {
 // CompiledPods returns the workloads of the Pods among some objects.
 func CompiledPods(objects []map[string]any) (out []config.Object) {
 	pods := slices.DeleteFunc(slices.Clone(objects), func(o map[string]any) bool { return o["kind"] != "Pod" })
-	// A file's numbers are json.Number, which the conversion to Kubernetes types rejects.
-	var plain []map[string]any
-	text, _ := json.Marshal(pods) // decoded JSON always encodes
-	_ = json.Unmarshal(text, &plain)
-	for _, u := range registry.ContentsOf(plain, "").Updates {
+	for _, u := range registry.ContentsOf(pods, "").Updates {
 		if set, ok := u.(mesh.SetWorkload); ok {
 			out = append(out, config.Object{Kind: "Pod", Namespace: set.Workload.Name.Namespace, Name: set.Workload.Name.Name, Value: set.Workload})
 		}

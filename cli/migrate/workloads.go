@@ -7,8 +7,6 @@ import (
 	"slices"
 	"strings"
 
-	jsonpatch "gopkg.in/evanphx/json-patch.v4"
-
 	"isthmus.dev/isthmus/config"
 	"isthmus.dev/isthmus/config/istio"
 	"isthmus.dev/isthmus/controlplane/inject"
@@ -43,7 +41,7 @@ type workload struct {
 	gateway     bool
 	// relabel is the label that moves a workload that does not follow its namespace; empty if it needs none.
 	relabel struct{ key, value string }
-	// moved is the injected pod; nil if the workload gets no proxy.
+	// moved is the injected pod, as [inject.Apply] returns it; nil if the workload gets no proxy.
 	moved fields
 }
 
@@ -227,7 +225,7 @@ func (p *planner) move(w *workload, injector inject.Config, namespace inject.Nam
 	}
 	decision, err := injector.Decide(request)
 	if err == nil && decision.Skipped == "" {
-		w.moved, err = patched(encoded(request.Pod), decision.Patch)
+		w.moved, err = inject.Apply(request.Pod, decision.Patch)
 	}
 	switch level := namespace.Labels["pod-security.kubernetes.io/enforce"]; {
 	case err != nil:
@@ -259,17 +257,6 @@ func (p *planner) losesProxy(w *workload, why string) {
 	} else if n := p.namespaces[w.namespace]; n != nil && n.relabel {
 		p.Skipped = append(p.Skipped, w.id())
 	}
-}
-
-func patched(pod []byte, operations []inject.Operation) (out fields, err error) {
-	patch, err := jsonpatch.DecodePatch(encoded(operations))
-	if err == nil {
-		pod, err = patch.Apply(pod)
-	}
-	if err == nil {
-		err = json.Unmarshal(pod, &out)
-	}
-	return out, err
 }
 
 // labelIndex finds workloads by a selector without visiting the others. A key is a namespace, a label and its value.

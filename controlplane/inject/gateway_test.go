@@ -1,13 +1,11 @@
 package inject
 
 import (
-	"encoding/json"
 	"reflect"
 	"slices"
 	"strings"
 	"testing"
 
-	jsonpatch "gopkg.in/evanphx/json-patch.v4"
 	corev1 "k8s.io/api/core/v1"
 	"sigs.k8s.io/yaml"
 )
@@ -30,14 +28,7 @@ func decideOnGateway(t *testing.T, namespace, spec string) (*corev1.Pod, Decisio
 	if err != nil || len(d.Patch) == 0 {
 		return r.Pod, d, err
 	}
-	operations, _ := json.Marshal(d.Patch)
-	changes, err := jsonpatch.DecodePatch(operations)
-	if err == nil {
-		text, err = changes.Apply(text)
-	}
-	if err == nil {
-		r, err = ReadPod(text)
-	}
+	r, err = ReadPod(patched(t, text, d.Patch))
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -7,8 +7,8 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	discoveryv1 "k8s.io/api/discovery/v1"
 	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
-	"k8s.io/apimachinery/pkg/runtime"
 	"k8s.io/apimachinery/pkg/runtime/schema"
+	"k8s.io/apimachinery/pkg/util/json"
 
 	"isthmus.dev/isthmus/config"
 	"isthmus.dev/isthmus/deploy/installation"
@@ -75,6 +75,7 @@ func ContentsOf(objects []map[string]any, domain mesh.ClusterDomain) *Contents {
 // typedAs converts an object that an API server has validated.
 func typedAs[T any](object map[string]any) *T {
 	out := new(T)
-	_ = runtime.DefaultUnstructuredConverter.FromUnstructured(object, out)
+	text, _ := json.Marshal(object) // the converter for unstructured objects rejects json.Number and structs
+	_ = json.Unmarshal(text, out)
 	return out
 }
