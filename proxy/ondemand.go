@@ -16,6 +16,7 @@ import (
 func (a *Agent) wireLoader() xdsproxy.Demand {
 	a.loader = ondemand.New(ondemand.Config{
 		Dir: a.sockets.dir, Namespace: a.cfg.Namespace, External: a.external, IPv6: a.cfg.IPStack.HasIPv6(), Log: a.cfg.Log,
+		HasEndpoints: a.envoy.Admin.HasEndpoints,
 	})
 	if a.edge = ondemand.NewEdge(); a.cfg.Kind == mesh.Edge {
 		return a.edge

@@ -7,6 +7,9 @@ import (
 	"io"
 	"net"
 	"net/http"
+	"net/url"
+	"regexp"
+	"strings"
 	"time"
 
 	"isthmus.dev/isthmus/internal/backoff"
@@ -108,6 +111,12 @@ func (e *Admin) Flush(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, AdminTimeout)
 	defer cancel()
 	_, _ = e.Text(ctx, http.MethodGet, "/stats?type=TextReadouts&filter=^$") // the shortest page; one that does not run has nothing to tell
+}
+
+// HasEndpoints reports whether Envoy has a cluster, and an endpoint in it.
+func (e *Admin) HasEndpoints(ctx context.Context, cluster string) bool {
+	page, err := e.Text(ctx, http.MethodGet, "/clusters?filter="+url.QueryEscape("^"+regexp.QuoteMeta(cluster)+"$"))
+	return err == nil && strings.Contains(page, "::health_flags::")
 }
 
 // Ready tells why Envoy is not serving; nil when it is live.

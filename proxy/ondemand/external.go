@@ -109,13 +109,15 @@ func (l *Loader) Outdated() bool {
 	return l.outdated
 }
 
-// aliasStep adds the listeners and routes of the aliases.
+// aliasStep adds the listeners and routes of the aliases, once their originals are no longer withheld.
 func (l *Loader) aliasStep() rewrite.Step {
 	var before, routes map[string]bool
 	return rewrite.Step{
 		Source: func(state xds.State) xds.State {
-			before = routes
-			state, routes = l.withAliases(state)
+			l.mu.Lock()
+			defer l.mu.Unlock()
+			l.outdated, before = false, routes
+			state, routes = l.withAliases(l.resolving.withhold(state))
 			return state
 		},
 		Prepare: func(pass *rewrite.Pass) { pass.RedoToggled(xds.RouteType, before, routes) },
@@ -134,10 +136,8 @@ func (l *Loader) aliasStep() rewrite.Step {
 }
 
 // withAliases adds the listeners of the aliases to a configuration, and names the routes of which they need copies.
+// l.mu must be held.
 func (l *Loader) withAliases(state xds.State) (xds.State, map[string]bool) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	l.outdated = false
 	if len(l.aliases) == 0 {
 		return state, nil
 	}
@@ -174,6 +174,10 @@ func (l *Loader) retarget(ctx context.Context, to netip.AddrPort) netip.AddrPort
 			return netip.AddrPortFrom(address, to.Port())
 		}
 		return to
+	}
+	// An alias has copies of its wildcard's listeners. If that cannot be loaded, socketFor fails too.
+	if e, _ := l.use("", d.Entry.VIP); e != nil && l.await(ctx, e, func() bool { return e.loaded }) != nil {
+		return netip.AddrPortFrom(d.Entry.VIP, to.Port())
 	}
 	if a := l.useAlias(to.Addr(), d); a != nil && slices.Contains(l.awaitAlias(ctx, a, loadLimit), uint32(to.Port())) {
 		return to

@@ -179,10 +179,14 @@ func (s *hostSet) forget(e *entry) {
 	}
 }
 
-// confirm notes that Envoy has acknowledged the listeners and routes of a state.
-func (s *hostSet) confirm(state xds.State) {
+// confirm notes that Envoy has acknowledged the listeners and routes of a state, except those that were withheld.
+func (s *hostSet) confirm(state xds.State, withheld map[string]bool) {
 	lacks := func(typeURL string, names []string) bool {
-		return slices.ContainsFunc(names, func(name string) bool { _, ok := state.Get(typeURL, name); return !ok })
+		return slices.ContainsFunc(names, func(name string) bool {
+			_, ok := state.Get(typeURL, name)
+			_, waits := withheld[name]
+			return !ok || waits
+		})
 	}
 	for e := range s.pending {
 		if s.headless.byHost[e.key] != nil {

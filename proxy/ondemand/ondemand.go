@@ -21,6 +21,7 @@ import (
 	"sync"
 	"time"
 
+	"golang.org/x/sync/errgroup"
 	"golang.org/x/time/rate"
 
 	"isthmus.dev/isthmus/api/workloadpb"
@@ -62,6 +63,8 @@ type Config struct {
 	Peers func() (map[netip.Addr]bool, error)
 	// External is nil if the sidecar resolves no external names.
 	External *external.Hosts
+	// HasEndpoints reports whether an Envoy cluster has any. It is required with External.
+	HasEndpoints func(ctx context.Context, cluster string) bool
 	// IPv6 is set if the workload's IPv6 connections are redirected too.
 	IPv6 bool
 	Log  *slog.Logger
@@ -83,7 +86,8 @@ type Loader struct {
 	mu        sync.Mutex // guards the rest
 	hosts     hostSet
 	directory directory
-	// aliases are by address. outdated is set if they have changed since the last Apply.
+	resolving resolving
+	// aliases are by address. outdated is set if they or resolving have changed since the last Apply.
 	aliases  map[netip.Addr]*alias
 	outdated bool
 	// changed is closed and replaced when a waiting load may have ended.
@@ -117,7 +121,7 @@ func New(cfg Config) *Loader {
 	}
 	return &Loader{
 		detecting: detect.Listeners{IPv6: cfg.IPv6},
-		cfg:       cfg, hosts: newHostSet(), aliases: map[netip.Addr]*alias{},
+		cfg:       cfg, hosts: newHostSet(), resolving: newResolving(cfg.External != nil), aliases: map[netip.Addr]*alias{},
 		changed: make(chan struct{}), warn: rate.Sometimes{Interval: time.Second},
 	}
 }
@@ -138,8 +142,9 @@ func (l *Loader) Observe(state xds.State, link Link) {
 	if removes {
 		l.scan(now)
 	}
+	link = l.resolving.observe(link)
 	if !link.ApplyingRoutes {
-		l.hosts.confirm(state)
+		l.hosts.confirm(state, l.resolving.withheld)
 	}
 	if link.Advanced {
 		l.progress = now
@@ -205,14 +210,20 @@ func (l *Loader) scan(now time.Time) (ok bool) {
 	return err == nil
 }
 
-// Run drops idle hosts until ctx ends.
+// Run drops idle hosts, and waits for the endpoints of new Envoy clusters, until ctx ends.
 func (l *Loader) Run(ctx context.Context) error {
+	var lookups errgroup.Group
+	lookups.SetLimit(maxLookups)
+	defer func() { _ = lookups.Wait() }() // none fails
 	ticker := time.NewTicker(scanInterval)
 	defer ticker.Stop()
 	for {
 		select {
 		case <-ctx.Done():
 			return ctx.Err()
+		case c := <-l.resolving.queue:
+			lookups.Go(func() error { l.awaitEndpoints(ctx, c); return nil })
+			continue
 		case <-ticker.C:
 		}
 		l.mu.Lock()

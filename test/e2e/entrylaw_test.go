@@ -151,6 +151,11 @@ func TestServiceEntryBreaksNothing(t *testing.T) {
 	// Name tables follow listeners and routes. A host's on-demand description, which also has its address, does not wait.
 	l.awaitCached(t, `(?s)\.NameTable.{1,12}last\.example`, true)
 	d.awaitReserved(t, "east", clientPodName, "empty"+inShop, anyListener, true)
+	d.awaitReserved(t, "east", clientPodName, "last.example", anyListener, true)
+	l.awaitCached(t, `outbound\|80\|\|(slow\.|tls\.|last\.)example`, false)
+	if got := l.status(t, "slow.example"); got != "202" {
+		t.Errorf("the first request to a host whose DNS server is slow: status %s, want 202", got)
+	}
 	d.fault(t, "kill", "east/controlplane")
 	same("at the first use, without a control plane", names)
 	l.checkRulesAndNames(t)
@@ -174,8 +179,10 @@ func TestServiceEntryBreaksNothing(t *testing.T) {
 }
 
 // ruledEntries work only if their rules apply.
-var ruledEntries = istioObject("ServiceEntry", "tls",
-	"hosts: [tls.example, '*.tls.example'], ports: [{name: http, number: 80, targetPort: 8443}]") +
+var ruledEntries = istioObject("ServiceEntry", "slow",
+	"hosts: [slow.example, slow.reserved.example], resolution: DNS, ports: [{name: http, number: 80, targetPort: 8001}]") +
+	istioObject("ServiceEntry", "tls",
+		"hosts: [tls.example, '*.tls.example'], ports: [{name: http, number: 80, targetPort: 8443}]") +
 	istioObject("DestinationRule", "tls", "host: tls.example, trafficPolicy: {tls: {mode: SIMPLE, insecureSkipVerify: true}}") +
 	istioObject("DestinationRule", "wild", "host: '*.tls.example', trafficPolicy: {tls: {mode: SIMPLE, insecureSkipVerify: true}}") +
 	istioObject("ServiceEntry", "routed", "hosts: [routed.example, '*.routed.example'], ports: [{name: http, number: 8001}]") +
@@ -186,7 +193,7 @@ var ruledEntries = istioObject("ServiceEntry", "tls",
 
 func (l entryLab) checkRulesAndNames(t *testing.T) {
 	for url, want := range map[string]string{
-		"tls.example": "202", "a.tls.example": "202",
+		"tls.example": "202", "a.tls.example": "202", "slow.reserved.example": "202",
 		"routed.example:8001": "503", "a.routed.example:8001": "503", "missing.routed.example:8001": "503",
 	} {
 		if got := l.status(t, url); got != want {

@@ -28,7 +28,7 @@ import (
 // Helpers for clients and servers outside the mesh.
 
 // serveOutsideDNS gives every name the machine's address and a record of several other types. Names that start with
-// "missing" do not exist, and those that start with "loopback" have 127.0.0.1.
+// "missing" do not exist, those that start with "loopback" have 127.0.0.1, and those that start with "slow" take a second.
 func serveOutsideDNS(w dns.ResponseWriter, query *dns.Msg) {
 	reply, q := new(dns.Msg).SetReply(query), query.Question[0]
 	data := map[uint16]string{
@@ -39,6 +39,8 @@ func serveOutsideDNS(w dns.ResponseWriter, query *dns.Msg) {
 		reply.Rcode, data = dns.RcodeNameError, nil
 	case strings.HasPrefix(q.Name, "loopback"):
 		data[dns.TypeA] = "A 127.0.0.1"
+	case strings.HasPrefix(q.Name, "slow"): // longer than a sidecar needs to load a host
+		time.Sleep(time.Second)
 	case q.Name == "1.0.244.10.in-addr.arpa.":
 		data[dns.TypePTR] = "PTR machine.example."
 	}

@@ -15,6 +15,7 @@ import (
 	"isthmus.dev/isthmus/internal/immutable"
 	"isthmus.dev/isthmus/mesh"
 	"isthmus.dev/isthmus/xds"
+	"isthmus.dev/isthmus/xds/hostload"
 )
 
 // index is what a plan needs to serve sidecars that load hosts on demand.
@@ -27,11 +28,13 @@ type index struct {
 	domains immutable.Map[string, int]
 	// state has ranges and domains as a resource.
 	state xds.State
-	// eager are the hosts that every sidecar loads: those outside the mesh, and those of ServiceEntries that list addresses or
-	// ranges, because these are not in ranges.
-	eager    hostSet
-	external externalIndex
-	byHost   byHostIndex
+	// eager are the hosts that every sidecar loads: those of ServiceEntries that list addresses or ranges, because these are not
+	// in ranges, and the Services outside the mesh. outside adds the other ServiceEntries outside the mesh; see Selection.eager.
+	eager, outside hostSet
+	// tooManyHosts is set if sidecars get no reserve.
+	tooManyHosts bool
+	external     externalIndex
+	byHost       byHostIndex
 	// entryNames are the DNS names of all ServiceEntries. Every sidecar has them, because any name can be one.
 	entryNames layers
 	entries    immutable.Map[mesh.Host, placed]
@@ -45,6 +48,7 @@ type index struct {
 func (st *step) reindex(before Plan) {
 	x := &st.index
 	st.trackEntryNames()
+	x.tooManyHosts = st.new.Services.Len()+st.new.Imports.Len() > hostload.MaxReserveHosts
 	rangesChanged := x.trackOwners(st.new) || before.index.catchAlls == nil
 	if rangesChanged {
 		ranges := coverRanges(x.owners.VIPs.Keys())
@@ -107,7 +111,7 @@ func coverRanges(addresses iter.Seq[netip.Addr]) []netip.Prefix {
 
 // trackHosts reports whether a domain has appeared or disappeared.
 func (x *index) trackHosts(before, after immutable.Map[mesh.Host, built], changed map[mesh.Host]bool) (domainsChanged bool) {
-	eager, moved := x.eager.Edit(), map[string]int{}
+	eager, outside, moved := x.eager.Edit(), x.outside.Edit(), map[string]int{}
 	for name := range changed {
 		was, is := before.At(name), after.At(name)
 		_, domain, _ := strings.Cut(string(name), ".")
@@ -117,13 +121,20 @@ func (x *index) trackHosts(before, after immutable.Map[mesh.Host, built], change
 		if is.namedOnDemand() {
 			moved[domain]++
 		}
-		if is == nil || len(is.host.Addresses()) == 0 && !is.host.HasRanges() && !outsideMesh(is.host) {
+		addressed := is != nil && (len(is.host.Addresses()) > 0 || is.host.HasRanges())
+		external := is != nil && outsideMesh(is.host)
+		if !addressed && (!external || is.host.Outside != nil) {
 			eager.Drop(name)
 		} else if x.eager.At(name) == nil {
 			eager.Put(name, present)
 		}
+		if !addressed && !external {
+			outside.Drop(name)
+		} else if x.outside.At(name) == nil {
+			outside.Put(name, present)
+		}
 	}
-	x.eager = eager.Map()
+	x.eager, x.outside = eager.Map(), outside.Map()
 	return addCounts(&x.domains, moved)
 }
 

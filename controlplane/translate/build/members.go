@@ -119,7 +119,7 @@ func (s *Selection) membersByHost() map[mesh.Host][]mesh.ClusterName {
 	known := allMembers(out)
 	orphans := slices.DeleteFunc(slices.Clone(s.from.demand.Retained), func(c mesh.ClusterName) bool { return known[c] })
 	for name, part := range s.parts {
-		if len(orphans) > 0 && part.whole && s.index.eager.At(name) == nil {
+		if len(orphans) > 0 && part.whole && s.eager().At(name) == nil {
 			out[name] = slices.Sorted(slices.Values(slices.Concat(out[name], orphans)))
 		}
 	}

@@ -11,7 +11,6 @@ import (
 	"isthmus.dev/isthmus/internal/immutable"
 	"isthmus.dev/isthmus/mesh"
 	"isthmus.dev/isthmus/xds"
-	"isthmus.dev/isthmus/xds/hostload"
 )
 
 const (
@@ -52,7 +51,7 @@ func shardOf(name mesh.Host) uint32 {
 // may have changed, and for those whose value in sidecars is true.
 func (r *Reserves) Advance(p Plan, now time.Time, sidecars map[mesh.ProxyID]bool, send func(mesh.ProxyID, xds.State)) {
 	p.loadWork = nil // Work is what proxies wait for
-	if p.seen.Services.Len()+p.seen.Imports.Len() > hostload.MaxReserveHosts || p.seen.Mesh != nil && p.seen.Mesh.LoadAllHosts {
+	if p.index.tooManyHosts || p.seen.Mesh != nil && p.seen.Mesh.LoadAllHosts {
 		p.hosts, p.referrers = immutable.Map[mesh.Host, built]{}, immutable.Map[mesh.Host, hostSet]{}
 	}
 	changed := map[mesh.WorkloadName]bool{}
@@ -138,6 +137,7 @@ func (r *Reserves) renew(now time.Time, endpointDelay time.Duration) (renewed bo
 // urgencyOf compares two forms of a host. Every change is urgent unless pods can cause it.
 func urgencyOf(was, is *built) urgency {
 	switch {
+	case is != nil && is.host.Outside != nil && was == nil: // sidecars capture its name at once, which may be in use already
 	case was == nil:
 		return newHost
 	case is == nil || gainsSidecar(was.host, is.host):

@@ -14,6 +14,7 @@ import (
 	"isthmus.dev/isthmus/controlplane/world"
 	"isthmus.dev/isthmus/mesh"
 	"isthmus.dev/isthmus/xds"
+	"isthmus.dev/isthmus/xds/feature"
 	"isthmus.dev/isthmus/xds/hostload"
 )
 
@@ -54,9 +55,9 @@ func (r *reserving) after(d time.Duration, updates ...mesh.Update) (sent int) {
 // check compares each host in each reserve with a live load.
 func (r *reserving) check(t rapid.TB) {
 	for id, held := range r.held {
-		idle, _ := r.plan.WithAllHosts(true).Step(r.plan.seen).Select(id, demandOf(), Selection{})
+		idle, _ := r.plan.WithAllHosts(true).Step(r.plan.seen).Select(id, demandOf(), NewSelection(feature.Reserve))
 		for host := range r.plan.hosts.Keys() {
-			live, s := r.plan.Select(id, demandOf(string(host)), Selection{})
+			live, s := r.plan.Select(id, demandOf(string(host)), NewSelection(feature.Reserve))
 			if !s.OnDemand() {
 				continue
 			}
@@ -170,15 +171,18 @@ func TestPodChurnIsSentToReservesOnce(t *testing.T) {
 	r.check(t)
 }
 
-func TestLargeClusterHasNoReserve(t *testing.T) {
-	r := newReserving(shopBase(t)...)
-	var services []mesh.Update
-	for i := range hostload.MaxReserveHosts {
+func emptyServices(n int) (services []mesh.Update) {
+	for i := range n {
 		name := mesh.ServiceName{Namespace: "many", Name: fmt.Sprint("s", i)}
 		object := mesh.ObjectName{Kind: "Service", Namespace: name.Namespace, Name: name.Name}
 		services = append(services, mesh.SetObject{Name: object, Value: &mesh.Service{Name: name}})
 	}
-	r.after(0, services...)
+	return services
+}
+
+func TestLargeClusterHasNoReserve(t *testing.T) {
+	r := newReserving(shopBase(t)...)
+	r.after(0, emptyServices(hostload.MaxReserveHosts)...)
 	for id, held := range r.held {
 		if !held.Empty() {
 			t.Errorf("%s still has a reserve", id)

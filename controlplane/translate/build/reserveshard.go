@@ -14,6 +14,7 @@ import (
 )
 
 // maxShardBytes keeps one tenant's or exporter's huge rules out of every sidecar. At hostload.MaxReserveHosts, a usual shard has 40 kB.
+// A larger shard retains only its external hosts, which a sidecar would otherwise have to preload.
 const maxShardBytes = 256 << 10
 
 // shard makes one resource of each reserve. That has two packs: the hosts that differ for the sidecar, and then all its hosts
@@ -74,7 +75,7 @@ func (p Plan) loadsLater(h *translate.Host, view string) bool {
 	return isHeadless(h) || h.Sees(view) && !p.self.Scope(view).Preloads(namespace, h.Service.Namespace, h.Name, h.Service.LocalHost())
 }
 
-// resourceFor returns the shard for one sidecar, or nil if it is empty or too large.
+// resourceFor returns the shard for one sidecar, or nil if it is empty.
 func (s *shard) resourceFor(w *mesh.Workload, view string) *resource {
 	p, client, chosen := &s.plan, choice{view: view, zone: w.Zone}, map[mesh.Host]*forSome{}
 	for _, name := range s.labelled {
@@ -98,20 +99,30 @@ func (s *shard) resourceFor(w *mesh.Workload, view string) *resource {
 			own = append(own, name)
 		}
 	}
-	key := fmt.Sprint(w.Zone, common)
-	if s.common[key] == nil {
-		s.common[key] = p.pack(common, sight{zone: w.Zone}, nil)
+	key, packs := s.packs(own, common, sight{view, w.Zone}, chosen)
+	if len(slices.Concat(packs...)) > maxShardBytes {
+		inMesh := func(name mesh.Host) bool { return p.index.outside.At(name) == nil }
+		own, common = slices.DeleteFunc(own, inMesh), slices.DeleteFunc(common, inMesh)
+		key, packs = s.packs(own, common, sight{view, w.Zone}, chosen)
 	}
-	packs := [][]byte{s.common[key]}
-	if own != nil {
-		packs = slices.Insert(packs, 0, p.pack(own, sight{view, w.Zone}, chosen))
-		key += string(packs[0])
-	}
-	if s.byContent[key] == nil && common != nil && len(slices.Concat(packs...)) <= maxShardBytes {
+	if s.byContent[key] == nil && len(common) > 0 {
 		s.byContent[key] = new(onDemandResource(fmt.Sprint(hostload.ReserveKey, "/", s.number), &workloadpb.OnDemand{Reserve: packs}))
 	}
 	s.byClient[client] = s.byContent[key]
 	return s.byContent[key]
+}
+
+// packs returns those of one resource, and a key that identifies their content.
+func (s *shard) packs(own, common []mesh.Host, from sight, chosen map[mesh.Host]*forSome) (key string, packs [][]byte) {
+	key = fmt.Sprint(from.zone, common)
+	if s.common[key] == nil {
+		s.common[key] = s.plan.pack(common, sight{zone: from.zone}, nil)
+	}
+	if len(own) == 0 {
+		return key, [][]byte{s.common[key]}
+	}
+	first := s.plan.pack(own, from, chosen)
+	return key + string(first), [][]byte{first, s.common[key]}
 }
 
 // pack selects each host as for a sidecar that has requested no other.

@@ -181,7 +181,7 @@ func (s *Selection) preloads(namespace string, b *built) bool {
 
 // affected reports whether anything but endpoints has changed that the selected hosts depend on.
 func (s *Selection) affected(had Selection) bool {
-	if s.from != had.from || s.own.workload != had.own.workload || !s.own.guard.Same(had.own.guard) || !s.index.eager.Same(had.index.eager) {
+	if s.from != had.from || s.own.workload != had.own.workload || !s.own.guard.Same(had.own.guard) || !s.eager().Same(had.eager()) {
 		return true
 	}
 	for name, part := range s.parts {
@@ -206,10 +206,19 @@ func (s *Selection) hostOf(key string) (mesh.Host, netip.Addr) {
 	return s.index.owners.Host(address), address
 }
 
+// eager returns the hosts that the sidecar has without using them. The first use of an external host must not need the control
+// plane, so only a sidecar with a reserve loads a ServiceEntry on demand.
+func (s *Selection) eager() hostSet {
+	if s.own.features.Has(feature.Reserve) && !s.index.tooManyHosts {
+		return s.index.eager
+	}
+	return s.index.outside
+}
+
 // wanted returns the hosts that the sidecar needs, and for each whether it needs the whole host.
 func (s *Selection) wanted() map[mesh.Host]bool {
 	whole := maps.Collect(maps.All(s.scoped))
-	for name := range s.index.eager.Keys() {
+	for name := range s.eager().Keys() {
 		whole[name] = true
 	}
 	for key := range s.from.demand.Keys {

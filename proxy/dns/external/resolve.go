@@ -93,6 +93,11 @@ func leaveAlone(e *Entry, answer Answer, known bool) bool {
 	})
 }
 
+// Exists reports whether the upstream DNS servers have an address for a name.
+func (h *Hosts) Exists(ctx context.Context, name string) bool {
+	return h.lookup(ctx, name, fullWait).Outcome == Found
+}
+
 func (h *Hosts) lookup(ctx context.Context, name string, wait time.Duration) Answer {
 	ctx, cancel := context.WithTimeout(ctx, wait)
 	defer cancel()
