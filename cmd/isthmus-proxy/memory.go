@@ -3,6 +3,7 @@ package main
 import (
 	"context"
 	"os"
+	"runtime"
 	"runtime/debug"
 	"runtime/metrics"
 	"time"
@@ -58,6 +59,12 @@ func paceCollector(ctx context.Context, allocated func() uint64, setGrowth func(
 	}
 }
 
+// releaseMemory returns what a busy time has left, which would take the runtime minutes.
+func releaseMemory() {
+	runtime.GC() // the buffers in a sync.Pool, such as gRPC's, survive one collection
+	debug.FreeOSMemory()
+}
+
 // saveMemory runs paceCollector for this process.
 func saveMemory(ctx context.Context) {
 	sample := []metrics.Sample{{Name: "/gc/heap/allocs:bytes"}}
@@ -67,7 +74,7 @@ func saveMemory(ctx context.Context) {
 	}
 	paceCollector(ctx, allocated, func(percent int) int {
 		if percent == quietGrowth {
-			defer debug.FreeOSMemory() // the runtime would take minutes to return what the busy time has left
+			defer releaseMemory()
 		}
 		return debug.SetGCPercent(percent)
 	})

@@ -3,8 +3,10 @@ package main
 import (
 	"context"
 	"slices"
+	"sync"
 	"testing"
 	"testing/synctest"
+	"weak"
 )
 
 func TestCollectorFollowsTheRateOfAllocation(t *testing.T) {
@@ -40,5 +42,16 @@ func TestCollectorFollowsTheRateOfAllocation(t *testing.T) {
 				t.Errorf("%s: GOGC was set to %v, want %v", c.why, got, c.want)
 			}
 		})
+	}
+}
+
+func TestReleaseMemoryFreesPooledBuffers(t *testing.T) {
+	var pool sync.Pool
+	buffer := new([1 << 20]byte)
+	kept := weak.Make(buffer)
+	pool.Put(buffer)
+	releaseMemory()
+	if kept.Value() != nil {
+		t.Error("the pool still holds its buffer")
 	}
 }
