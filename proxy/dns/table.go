@@ -65,6 +65,9 @@ func isName(name string) bool {
 }
 
 func (t *table) addParents(name string) {
+	if at, _ := wire.NextLabel(name, 0); t.parents[name[at:]] {
+		return // a sibling has added them all
+	}
 	if t.zone(name) == "" {
 		return // of a host outside: others above and below it are somebody else's to answer
 	}

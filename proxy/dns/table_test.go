@@ -232,3 +232,15 @@ func FuzzReply(f *testing.F) {
 		}
 	})
 }
+
+// Each loaded host rebuilds the table.
+func TestTableMakesNoGarbageForSiblings(t *testing.T) {
+	const hosts = 1000
+	all := map[string]netip.Addr{}
+	for i := range hosts {
+		all[fmt.Sprintf("host%d.shop.svc.cluster.local.", i)] = netip.MustParseAddr("240.240.0.1")
+	}
+	if got := testing.AllocsPerRun(1, func() { newTable("shop", ownZones, all, Records{}) }); got > hosts/10 {
+		t.Errorf("a table of %d hosts takes %.0f allocations, want at most %d", hosts, got, hosts/10)
+	}
+}

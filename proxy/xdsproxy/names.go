@@ -20,7 +20,7 @@ var _ recordServer = (*dns.Server)(nil)
 
 // readNames merges the name tables of a state. It logs and ignores invalid entries.
 func (c *nameCache) readNames(state xds.State, log *slog.Logger) (map[string]netip.Addr, dns.Records, error) {
-	addresses := map[string]netip.Addr{}
+	addresses := make(map[string]netip.Addr, len(*c))
 	records := dns.Records{Addresses: map[string][]netip.Addr{}, Services: map[string][]dns.Service{}}
 	parse := func(host, text string) (netip.Addr, bool) {
 		addr, err := netip.ParseAddr(text)
@@ -82,6 +82,7 @@ func (c *nameCache) tables(state xds.State) (tables []*workloadpb.NameTable, dom
 			default:
 				m = &workloadpb.OnDemand{}
 				err = r.Body.UnmarshalTo(m)
+				m = &workloadpb.OnDemand{Names: m.Names, Index: m.Index}
 			}
 			if err != nil {
 				return nil, nil, err

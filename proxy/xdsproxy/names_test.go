@@ -37,3 +37,15 @@ func TestNameTablesReachTheServerWithoutInvalidEntries(t *testing.T) {
 		t.Errorf("got  %s\nwant %s", names.text, want)
 	}
 }
+
+func TestNameCacheRetainsOnlyNames(t *testing.T) {
+	host := &workloadpb.OnDemand{Host: "a", Listeners: []string{"l"}, Routes: []string{"r"}, Names: &workloadpb.NameTable{}}
+	r := proxytest.Must(xds.New("a", host))(t)
+	var c nameCache
+	if _, _, err := c.tables(xds.State{}.Apply(xds.OnDemandType, []xds.Resource{r}, nil)); err != nil {
+		t.Fatal(err)
+	}
+	if got := c[r.Version]; got.Names == nil || got.Host != "" || len(got.Listeners)+len(got.Routes) > 0 {
+		t.Errorf("the cache has %v, want only the names", got)
+	}
+}
