@@ -18,30 +18,38 @@ type Comparison struct {
 	before, after Plan
 	// outbound is false if no sidecar's outbound listeners can differ.
 	outbound bool
+	// labelled are those of the plans' labelled hosts whose listeners can differ for a workload that has not changed.
+	labelled [2]immutable.Map[mesh.Host, built]
 }
 
 // Compare returns the comparison of two plans that serve proxies. It is cheap if after is a step from before.
 func Compare(before, after Plan) Comparison {
 	var reshaped []mesh.Host
-	chosenDiffers := false
+	var labelled [2]immutable.Map[mesh.Host, built]
 	for host := range immutable.Diff(before.hosts, after.hosts) {
 		a, b := before.hosts.At(host), after.hosts.At(host)
 		sameShape := a != nil && b != nil && a.shapes == b.shapes
 		if !sameShape {
 			reshaped = append(reshaped, host)
 		}
-		if before.labelled.At(host) != after.labelled.At(host) && (!sameShape || len(a.host.Addresses()) > 0) {
-			chosenDiffers = true // endpoints alone change no listener, but an address may have another owner
+		chosen := [2]*built{before.labelled.At(host), after.labelled.At(host)}
+		if chosen[0] == chosen[1] || sameShape && len(a.host.Addresses()) == 0 {
+			continue // endpoints alone change no listener, but an address may have another owner
+		}
+		for i, form := range chosen {
+			if form != nil {
+				labelled[i] = labelled[i].With(map[mesh.Host]*built{host: form})
+			}
 		}
 	}
 	before, after = before.withPlaced(reshaped), after.withPlaced(reshaped)
 	outbound := !before.layers.sameListeners(after.layers) || !before.addressLayers.sameListeners(after.addressLayers) ||
-		chosenDiffers || before.ranged != after.ranged || before.seen.Scopes != after.seen.Scopes ||
+		labelled[0].Len()+labelled[1].Len() > 0 || before.ranged != after.ranged || before.seen.Scopes != after.seen.Scopes ||
 		catchAllOf(before.seen) != catchAllOf(after.seen)
 	if outbound && relabels(before.seen, after.seen) { // other rules may apply to its calls of any host
 		before, after = before.withEveryHost(), after.withEveryHost()
 	}
-	return Comparison{before, after, outbound}
+	return Comparison{before, after, outbound, labelled}
 }
 
 // relabels reports whether a workload of one snapshot has other labels in the next.
@@ -102,13 +110,14 @@ func (c Comparison) Candidates() []*mesh.Workload {
 	return out
 }
 
-// Outbound returns two states with the outbound listeners of a sidecar.
+// Outbound returns two states with those outbound listeners of a sidecar that can differ, and maybe others.
 func (c Comparison) Outbound(name mesh.WorkloadName) (before, after xds.State) {
-	var own Own
+	if sameWorkload(c.before.seen.Workloads.At(name), c.after.seen.Workloads.At(name)) {
+		c.before.labelled, c.after.labelled = c.labelled[0], c.labelled[1]
+	}
 	of := func(p Plan) xds.State {
-		had := own
-		own = p.inputs(name, had)
-		p.clientSide(&own, name.Namespace, had)
+		own := Own{workload: p.seen.Workloads.At(name), view: p.viewOf(name)}
+		p.clientSide(&own, name.Namespace, Own{})
 		return xds.Union(p.addressLayers.common, p.addressLayers.namespaces[own.view], p.layers.common, p.layers.namespaces[own.view], own.chosen.state,
 			p.catchAlls(own.rest).plain())
 	}

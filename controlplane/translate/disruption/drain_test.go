@@ -275,6 +275,33 @@ spec: {address: 10.9.0.1, labels: {app: s1}, serviceAccount: default}}`)
 	}
 }
 
+func TestUnchangedRoutesByLabelsAreNotCompared(t *testing.T) {
+	route := func(i int) string {
+		return fmt.Sprintf(`---
+{apiVersion: networking.istio.io/v1, kind: VirtualService, metadata: {name: s%d, namespace: team-%[1]d}, spec: {hosts: [s%[1]d], tcp: [
+  {match: [{sourceLabels: {app: s7}}], route: [{destination: {host: db.shop.svc.cluster.local, port: {number: 5432}}}]},
+  {route: [{destination: {host: s%[1]d}}]}]}}
+`, i)
+	}
+	allocations := func(routes int) float64 {
+		state, plan := largeMesh(t, 50)
+		for i := range routes {
+			state = analyze.Applied(state, decode(t, route(i)))
+		}
+		before := plan.WithAllHosts(false).Step(state.Snapshot())
+		gone := mesh.ObjectName{Kind: config.KindService, Namespace: "team-0", Name: "s0"}
+		after := before.Step(analyze.Applied(state, nil, gone).Snapshot())
+		return testing.AllocsPerRun(1, func() {
+			if report := disruption.Forecast(before, after); !strings.Contains(fmt.Sprint(report), "outbound TCP connections to s0.team-0") {
+				t.Errorf("beside %d routes, the forecast for deleting s0 is %v", routes, report)
+			}
+		})
+	}
+	if few, many := allocations(1), allocations(40); many > 1.2*few {
+		t.Errorf("the forecast makes %.0f allocations beside 1 route with sourceLabels, and %.0f beside 40", few, many)
+	}
+}
+
 // BenchmarkForecast measures the forecast for 2,000 services and 10,000 workloads.
 func BenchmarkForecast(b *testing.B) {
 	state, plan := largeMesh(b, 2000)
