@@ -55,17 +55,19 @@ func (h *Host) Denies(from, to *Exporter) string {
 }
 
 // VariesByClient reports whether [Host.ForClient] can change the endpoints of a host and its routes' targets now. Policies
-// matter only while traffic may be moving, so clients usually share their endpoints.
+// matter only while traffic may be moving between clusters, so clients usually share their endpoints.
 func VariesByClient(hosts ...*Host) bool {
-	exporters, policies := 0, false
+	clusters, policies := map[mesh.ClusterName]bool{}, false
 	for _, h := range hosts {
 		if h.NodeLocal {
 			return true
 		}
-		exporters += len(h.Exporters)
-		policies = policies || slices.ContainsFunc(h.Exporters, func(e Exporter) bool { return e.policies != nil })
+		for i := range h.Exporters {
+			e := &h.Exporters[i]
+			clusters[e.Cluster], policies = true, policies || e.policies != nil
+		}
 	}
-	return policies && exporters > 1 && slices.ContainsFunc(hosts, (*Host).mayMove)
+	return policies && len(clusters) > 1 && slices.ContainsFunc(hosts, (*Host).mayMove)
 }
 
 func (h *Host) mayMove() bool {
