@@ -15,6 +15,7 @@ import (
 	"sync"
 	"time"
 
+	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
 	"isthmus.dev/isthmus/api/rpc/rpcerror"
@@ -71,6 +72,9 @@ type event struct {
 	parts func() parts // of text, taken apart once for all
 }
 
+// worked reports whether the control plane has spent the time of the reading on it, as it has if the page took too long.
+func (e event) worked() bool { return e.err == nil || status.Code(e.err) == codes.DeadlineExceeded }
+
 func newFeeds(c func(at time.Time) clients) *feeds {
 	return &feeds{clients: c, open: map[ask]*feed{}, asked: map[ask]*feed{}}
 }
@@ -108,7 +112,8 @@ func (f *feeds) present(ctx context.Context, a ask) ([]byte, error) {
 	}
 	f.mu.Unlock()
 	now, read := one.present()
-	if now.text == nil || !followed && (now.err != nil || a.at == 0 && begun.Sub(read) >= often) {
+	stale := (a.at == 0 || now.err != nil) && begun.Sub(read) >= often
+	if now.text == nil || !followed && (stale || !now.worked()) {
 		now = f.renew(ctx, a, one)
 	}
 	return now.text, now.err
@@ -221,7 +226,7 @@ func (f *feeds) renew(ctx context.Context, a ask, one *feed) event {
 	one.mu.Lock()
 	one.now, one.read = now, begun
 	one.mu.Unlock()
-	if err == nil {
+	if now.worked() {
 		f.mu.Lock()
 		one.takes = min(took, 2*max(one.takes, time.Millisecond)) // waiting once, as for other clusters, is no work
 		f.mu.Unlock()

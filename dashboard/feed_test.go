@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"google.golang.org/grpc"
+	"google.golang.org/grpc/status"
 
 	"isthmus.dev/isthmus/api/rpc/scope"
 )
@@ -22,10 +23,14 @@ type working struct {
 	asked *atomic.Int64
 }
 
-func (w working) Invoke(context.Context, string, any, any, ...grpc.CallOption) error {
+func (w working) Invoke(ctx context.Context, _ string, _, _ any, _ ...grpc.CallOption) error {
 	w.asked.Add(1)
-	time.Sleep(w.takes)
-	return nil
+	select {
+	case <-time.After(w.takes):
+		return nil
+	case <-ctx.Done():
+		return status.FromContextError(ctx.Err()).Err()
+	}
 }
 
 // TestShare: pages of a large federation take a control plane no more than their share of the time, however many are open, and whether they
@@ -67,6 +72,30 @@ func TestShare(t *testing.T) {
 			}
 			if got := times * test.takes.Seconds() / watched.Seconds(); got > test.share {
 				t.Errorf("pages that take %v are read during %.3f of the time, want %.3f at most", test.takes, got, test.share)
+			}
+		})
+	}
+}
+
+func TestPageThatTimesOutIsReadSeldom(t *testing.T) {
+	for _, followed := range []bool{true, false} {
+		synctest.Test(t, func(t *testing.T) {
+			const watched = time.Hour
+			w, page := working{takes: 2 * readLate, asked: &atomic.Int64{}}, ask{scope: scope.All(), page: "metrics"}
+			f := newFeeds(func(at time.Time) clients { return clientsOf(w, at) })
+			ctx, stop := context.WithTimeout(t.Context(), watched)
+			defer stop()
+			for ctx.Err() == nil {
+				if followed {
+					for range f.follow(ctx, []ask{page}, nil) {
+					}
+				} else if _, err := f.present(ctx, page); err == nil {
+					t.Fatal("the page was read")
+				}
+				time.Sleep(readEvery)
+			}
+			if got, most := w.asked.Load(), int64(watched/readSeldom)*5/4; got > most {
+				t.Errorf("followed: %t: the page is read %d times in %v, want at most %d", followed, got, watched, most)
 			}
 		})
 	}

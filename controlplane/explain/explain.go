@@ -57,6 +57,8 @@ type Mesh struct {
 	Snapshot *world.Snapshot
 	// Plan is what was made of Snapshot, complete.
 	Plan build.Plan
+	// Servers, unless nil, keeps the inbound side of workloads from one question to the next. They must then not run concurrently.
+	Servers map[mesh.WorkloadName]build.Own
 }
 
 // Verdict is what becomes of a call.

@@ -126,7 +126,10 @@ func enter(m Mesh, w *mesh.Workload, c caller) (ruling, error) {
 	if w.Bare {
 		return ruling{allowed: true, reason: "the server has no sidecar, so no policy applies"}, nil
 	}
-	state := m.Plan.ForKeys(mesh.ProxyID{Kind: mesh.Sidecar, Namespace: w.Name.Namespace, Instance: w.Name.Name})
+	state, own := m.Plan.Inbound(w.Name, m.Servers[w.Name])
+	if m.Servers != nil {
+		m.Servers[w.Name] = own
+	}
 	l, ok, err := resource[*listenerv3.Listener](state, xds.ListenerType, mesh.InboundListener)
 	if err != nil {
 		return ruling{}, err

@@ -109,7 +109,10 @@ func (s *Server) ServiceAccess(ctx context.Context, q *adminrpc.ServiceAccessReq
 	}
 	out := &adminrpc.ServiceAccessResponse{
 		Cluster: string(r.self), From: now.Add(-period).UTC().Format(time.RFC3339), Until: now.UTC().Format(time.RFC3339),
-		Ports: r.portModes(), Clients: r.judge(), Policies: policyLinks(r.analyzer, r.instances),
+		Ports: r.portModes(), Clients: r.judge(ctx), Policies: policyLinks(r.analyzer, r.instances),
+	}
+	if err := ctx.Err(); err != nil {
+		return nil, status.FromContextError(err).Err()
 	}
 	r.noteCoverage(asked, seen, connected(s.Proxies()))
 	r.noteClients(out.Clients)
@@ -156,6 +159,7 @@ func (s *Server) newReport(q *adminrpc.ServiceAccessRequest) (*report, error) {
 		request: q, mesh: explain.Mesh{Snapshot: snapshot, Plan: s.Plan().Step(snapshot)}, analyzer: analyze.New(snapshot),
 		self: snapshot.Identity.Self, name: name, service: snapshot.Services.At(name), clients: map[identity]*client{},
 	}
+	r.mesh.Servers = map[mesh.WorkloadName]build.Own{}
 	if r.service == nil && snapshot.Imports.At(name) == nil {
 		err := hint.Code(status.Errorf(codes.NotFound, "service %s not found", name), "not_found")
 		return nil, hint.Wrap(err, "list the services with isthmus service list -A, and select a namespace with -n")

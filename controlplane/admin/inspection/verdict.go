@@ -2,6 +2,7 @@ package inspection
 
 import (
 	"cmp"
+	"context"
 	"maps"
 	"regexp"
 	"slices"
@@ -90,8 +91,8 @@ func namedIdentities(g rule.Guard) (out []rule.Identity) {
 	return slices.DeleteFunc(out, func(id rule.Identity) bool { return id.Path == "" || strings.Contains(id.Path, "*") })
 }
 
-// judge returns the clients with their verdicts and suggested ports, in a stable order.
-func (r *report) judge() (out []*adminrpc.AccessClient) {
+// judge returns the clients with their verdicts and suggested ports, in a stable order. It stops when ctx ends.
+func (r *report) judge(ctx context.Context) (out []*adminrpc.AccessClient) {
 	byName := func(a, b identity) int {
 		return cmp.Or(cmp.Compare(a.other, b.other), cmp.Compare(a.principal, b.principal))
 	}
@@ -101,6 +102,9 @@ func (r *report) judge() (out []*adminrpc.AccessClient) {
 		c.Served, c.Denied, c.ServedIn = float64(seen.served), float64(seen.denied), seen.servedIn
 		ports := slices.Clone(seen.ports)
 		for i, t := range r.targets {
+			if ctx.Err() != nil {
+				return nil
+			}
 			ruling := r.evaluate(t, c.GetKind(), check)
 			if i > 0 && c.GetVerdict() != ruling.verdict {
 				ruling.verdict = conditional
