@@ -56,17 +56,33 @@ func Drain(s *world.Snapshot, member mesh.ClusterName, service mesh.ServiceName)
 
 // Receivers returns, for each host that has endpoints in a cluster, the clusters that get traffic from the routes that can
 // reach those endpoints. Unlike [Explain], it covers every route of every kind of client, whatever the route matches.
-func Receivers(m Mesh, cluster mesh.ClusterName) (map[mesh.Host][]mesh.ClusterName, error) {
+// Unless service is zero, the result is complete only for its hosts.
+func Receivers(m Mesh, cluster mesh.ClusterName, service mesh.ServiceName) (map[mesh.Host][]mesh.ClusterName, error) {
 	out, named := map[mesh.Host][]mesh.ClusterName{}, map[string][]string{}
-	m.Plan = m.Plan.WithAllHosts(true).Step(m.Snapshot)
+	if service == (mesh.ServiceName{}) {
+		m.Plan = m.Plan.WithAllHosts(true).Step(m.Snapshot)
+	} else {
+		m.Plan = m.Plan.Around(service.LocalHost(), service.ClusterSetHost())
+	}
+	read := map[[3]string]bool{} // most proxies have the same clusters and endpoints
 	for _, id := range clientKinds(m) {
 		q := &question{Mesh: m}
-		q.state, _ = m.Plan.For(id, build.Own{})
+		if id.Kind == mesh.Sidecar {
+			q.state = m.Plan.Outbound(id.Workload())
+		} else {
+			q.state, _ = m.Plan.For(id, build.Own{})
+		}
+		clusters, endpoints := q.state.Version(xds.ClusterType), q.state.Version(xds.EndpointType)
 		targets, err := routedClusters(q.state, named)
 		if err != nil {
 			return nil, err
 		}
 		for name := range targets {
+			key := [3]string{clusters, endpoints, name}
+			if read[key] {
+				continue
+			}
+			read[key] = true
 			_, _, host, _ := translate.ClusterParts(name)
 			if !m.hasEndpoints(host, cluster) {
 				continue

@@ -45,7 +45,7 @@ func covers(service mesh.ServiceName, host mesh.Host) bool {
 func (p Previewer) outcomes(cluster mesh.ClusterName, service mesh.ServiceName) (map[mesh.Host]outcome, error) {
 	state := p.Folded()
 	s := state.Apply(explain.Drain(state.Snapshot(), cluster, service)...).Snapshot()
-	receivers, err := explain.Receivers(explain.Mesh{Snapshot: s, Plan: p.Plan().Step(s)}, cluster)
+	receivers, err := explain.Receivers(explain.Mesh{Snapshot: s, Plan: p.Plan().Step(s)}, cluster, service)
 	if err != nil {
 		return nil, err
 	}

@@ -12,6 +12,8 @@ import (
 	"isthmus.dev/isthmus/api/rpc/peerrpc"
 	"isthmus.dev/isthmus/controlplane/analyze"
 	"isthmus.dev/isthmus/controlplane/telemetry/stat"
+	"isthmus.dev/isthmus/controlplane/translate"
+	"isthmus.dev/isthmus/controlplane/translate/build"
 	"isthmus.dev/isthmus/internal/hint"
 	"isthmus.dev/isthmus/mesh"
 	"isthmus.dev/isthmus/mesh/traffic"
@@ -159,5 +161,25 @@ func TestPolicyGapsBetweenExporters(t *testing.T) {
 		if lost := e.serviceStatus(t, web).GetService().GetLostPolicies(); (len(lost) > 0) != strings.HasPrefix(c.want, "in east") {
 			t.Errorf("%s: a drain loses %q", c.why, lost)
 		}
+	}
+}
+
+func TestPreviewOfOneServiceTranslatesNoOther(t *testing.T) {
+	allocations := func(others int) float64 {
+		var documents strings.Builder
+		for i := range others {
+			fmt.Fprintf(&documents, "---\n{apiVersion: v1, kind: Service, metadata: {name: s%d}, spec: {ports: [{port: 80}]}}\n", i)
+		}
+		e := newEast(t, documents.String())
+		p, plan := e.previewer(), build.New(translate.Options{}).WithAllHosts(false).Step(e.state.Snapshot())
+		p.Plan = func() build.Plan { return plan }
+		return testing.AllocsPerRun(1, func() {
+			if got, err := p.outcomes("east", web); err != nil || len(got[web.ClusterSetHost()].to) == 0 {
+				t.Errorf("beside %d Services, got %v and the error %v; want that the traffic moves", others, got, err)
+			}
+		})
+	}
+	if few, many := allocations(1), allocations(100); many > 1.2*few {
+		t.Errorf("the preview makes %.0f allocations beside 1 Service, and %.0f beside 100", few, many)
 	}
 }

@@ -115,13 +115,7 @@ func (c Comparison) Outbound(name mesh.WorkloadName) (before, after xds.State) {
 	if sameWorkload(c.before.seen.Workloads.At(name), c.after.seen.Workloads.At(name)) {
 		c.before.labelled, c.after.labelled = c.labelled[0], c.labelled[1]
 	}
-	of := func(p Plan) xds.State {
-		own := Own{workload: p.seen.Workloads.At(name), view: p.viewOf(name)}
-		p.clientSide(&own, name.Namespace, Own{})
-		return xds.Union(p.addressLayers.common, p.addressLayers.namespaces[own.view], p.layers.common, p.layers.namespaces[own.view], own.chosen.state,
-			p.catchAlls(own.rest).plain())
-	}
-	return of(c.before), of(c.after)
+	return c.before.Outbound(name), c.after.Outbound(name)
 }
 
 // InboundDiffers reports whether the inbound listeners of a sidecar can differ.
