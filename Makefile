@@ -283,4 +283,5 @@ include hack/release/release.mk
 include test/scenarios/scenarios.mk
 include test/bench/figures.mk
 include test/bench/compare/compare.mk
+include test/bench/growth/growth.mk
 include test/bench/kubecost/kubecost.mk

@@ -123,7 +123,7 @@ dpkg-deb|dpkg-deb|test-kube test-release test-machines|use Debian
 rpm|rpm|test-release|install rpm
 Buildah|buildah|test-release|install buildah
 mmdebstrap|mmdebstrap|test-release test-machines test-kube-vm test-package-vm|install mmdebstrap
-unshare|unshare|test-machines bench-cost|install util-linux
+unshare|unshare|test-machines bench-cost bench-growth|install util-linux
 setpriv|setpriv|test-machines bench-cost|install util-linux
 QEMU|qemu-system-x86_64|test-kube-vm test-package-vm|install qemu-system-x86
 mke2fs|mke2fs|test-kube-vm test-package-vm|install e2fsprogs
