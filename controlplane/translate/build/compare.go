@@ -1,13 +1,16 @@
 package build
 
 import (
+	"cmp"
 	"iter"
 	"maps"
+	"slices"
 
 	"isthmus.dev/isthmus/controlplane/translate"
 	"isthmus.dev/isthmus/controlplane/world"
 	"isthmus.dev/isthmus/internal/immutable"
 	"isthmus.dev/isthmus/mesh"
+	"isthmus.dev/isthmus/rule"
 	"isthmus.dev/isthmus/rule/admission"
 	"isthmus.dev/isthmus/xds"
 )
@@ -20,6 +23,8 @@ type Comparison struct {
 	outbound bool
 	// labelled are those of the plans' labelled hosts whose listeners can differ for a workload that has not changed.
 	labelled [2]immutable.Map[mesh.Host, built]
+	// policies are those that only one of the plans has, by namespace.
+	policies map[string][]*rule.Access
 }
 
 // Compare returns the comparison of two plans that serve proxies. It is cheap if after is a step from before.
@@ -37,7 +42,7 @@ func Compare(before, after Plan) Comparison {
 			continue // endpoints alone change no listener, but an address may have another owner
 		}
 		for i, form := range chosen {
-			if form != nil {
+			if form != nil && mayChooseListeners(form.host) {
 				labelled[i] = labelled[i].With(map[mesh.Host]*built{host: form})
 			}
 		}
@@ -49,7 +54,41 @@ func Compare(before, after Plan) Comparison {
 	if outbound && relabels(before.seen, after.seen) { // other rules may apply to its calls of any host
 		before, after = before.withEveryHost(), after.withEveryHost()
 	}
-	return Comparison{before, after, outbound, labelled}
+	return Comparison{before, after, outbound, labelled, changedPolicies(before.seen, after.seen)}
+}
+
+// mayChooseListeners reports whether [Plan.forSome] can make listeners for a host. For HTTP, it makes only routes.
+func mayChooseListeners(h *translate.Host) bool {
+	return h.RoutesOnly || slices.ContainsFunc(h.Ports, mesh.Port.CarriesTCP) || slices.ContainsFunc(h.Rivals, mayChooseListeners)
+}
+
+func changedPolicies(before, after *world.Snapshot) map[string][]*rule.Access {
+	out := map[string][]*rule.Access{}
+	for namespace := range immutable.Diff(before.Access, after.Access) {
+		all := slices.Concat(cmp.Or(before.Access.At(namespace), &rule.Gate{}).All, cmp.Or(after.Access.At(namespace), &rule.Gate{}).All)
+		count := map[*rule.Access]int{}
+		for _, policy := range all {
+			count[policy]++
+		}
+		out[namespace] = slices.DeleteFunc(all, func(policy *rule.Access) bool { return count[policy] > 1 })
+	}
+	return out
+}
+
+// reguarded reports whether a policy that has changed selects a workload, which may be nil.
+func (c Comparison) reguarded(w *mesh.Workload) bool {
+	if w == nil || len(c.policies) == 0 {
+		return false
+	}
+	for _, namespace := range slices.Concat(mesh.NamespacesOf(w.Name.Namespace), c.before.seen.Roots()) {
+		if changed := c.policies[namespace]; len(changed) > 0 {
+			labels := c.before.seen.Injected(w).LabelSets()
+			if slices.ContainsFunc(changed, func(policy *rule.Access) bool { return slices.ContainsFunc(labels, policy.Selects) }) {
+				return true
+			}
+		}
+	}
+	return false
 }
 
 // relabels reports whether a workload of one snapshot has other labels in the next.
@@ -85,13 +124,9 @@ func (c Comparison) Candidates() []*mesh.Workload {
 	a, b := c.before.seen, c.after.seen
 	all := c.outbound || a.Mesh != b.Mesh || a.Scopes != b.Scopes || a.Principals() != b.Principals() || a.Identity != b.Identity
 	found := map[mesh.WorkloadName]bool{}
-	if all || !a.Access.Same(b.Access) {
-		guarded := map[string]bool{} // whether other policies apply to a namespace
-		for name := range a.Workloads.Keys() {
-			if _, known := guarded[name.Namespace]; !known {
-				guarded[name.Namespace] = gates(a, name.Namespace) != gates(b, name.Namespace)
-			}
-			if all || guarded[name.Namespace] {
+	if all || len(c.policies) > 0 {
+		for name, w := range a.Workloads.All() {
+			if all || c.reguarded(w) {
 				found[name] = true
 			}
 		}
@@ -110,6 +145,15 @@ func (c Comparison) Candidates() []*mesh.Workload {
 	return out
 }
 
+// Alike returns a key that is equal for sidecars whose outbound listeners differ in the same way. It is empty if their labels matter.
+func (c Comparison) Alike(w *mesh.Workload) string {
+	selects := func(p Plan) bool { return p.ranged != nil && len(p.ranged.selecting) > 0 }
+	if c.labelled[0].Len()+c.labelled[1].Len() > 0 || selects(c.before) || selects(c.after) || c.after.seen.Workloads.At(w.Name) != w {
+		return ""
+	}
+	return c.before.viewOf(w.Name) + " " + c.after.viewOf(w.Name)
+}
+
 // Outbound returns two states with those outbound listeners of a sidecar that can differ, and maybe others.
 func (c Comparison) Outbound(name mesh.WorkloadName) (before, after xds.State) {
 	if sameWorkload(c.before.seen.Workloads.At(name), c.after.seen.Workloads.At(name)) {
@@ -122,7 +166,7 @@ func (c Comparison) Outbound(name mesh.WorkloadName) (before, after xds.State) {
 func (c Comparison) InboundDiffers(name mesh.WorkloadName) bool {
 	a, b := c.before.seen, c.after.seen
 	if a.Mesh == b.Mesh && a.Scopes == b.Scopes && a.Principals() == b.Principals() && a.Identity == b.Identity && a.Serving.At(name) == b.Serving.At(name) &&
-		a.Workloads.At(name) == b.Workloads.At(name) && gates(a, name.Namespace) == gates(b, name.Namespace) &&
+		a.Workloads.At(name) == b.Workloads.At(name) && !c.reguarded(a.Workloads.At(name)) &&
 		len(entriesAt(a, a.Workloads.At(name)))+len(entriesAt(b, b.Workloads.At(name))) == 0 {
 		return false
 	}

@@ -73,17 +73,17 @@ func Forecast(before, after build.Plan) Report {
 		}
 	}
 	var out Report
-	for i, replicas := range groupReplicas(servers) {
+	for i, replicas := range groupReplicas(servers, nil) {
 		if i < maxServers {
 			f.compare(Inbound, replicas, plans.Inbound)
 		} else {
 			out.Unchecked += len(replicas)
 		}
 	}
-	for _, replicas := range groupReplicas(clients) {
+	for _, replicas := range groupReplicas(clients, plans.Alike) {
 		f.compare(Outbound, replicas, plans.Outbound)
 	}
-	for _, replicas := range groupReplicas(gateways) {
+	for _, replicas := range groupReplicas(gateways, nil) {
 		f.compare(Gateway, replicas, plans.Gateway)
 	}
 	for _, key := range slices.Sorted(maps.Keys(f.losses)) {
@@ -93,13 +93,19 @@ func Forecast(before, after build.Plan) Report {
 	return out
 }
 
-// groupReplicas groups workloads that rules treat alike, in the order of their names.
-func groupReplicas(all []*mesh.Workload) [][]mesh.WorkloadName {
+// groupReplicas groups workloads that rules treat alike, in the order of their names. alike, if not nil, can give wider groups.
+func groupReplicas(all []*mesh.Workload, alike func(*mesh.Workload) string) [][]mesh.WorkloadName {
 	slices.SortFunc(all, func(a, b *mesh.Workload) int { return compareNames(a.Name, b.Name) })
 	var out [][]mesh.WorkloadName
 	index := map[string]int{}
 	for _, w := range all {
-		key := fmt.Sprint(w.Name.Namespace, w.LabelSets(), w.Ports) // fmt sorts the keys of maps
+		var key string
+		if alike != nil {
+			key = alike(w)
+		}
+		if key == "" {
+			key = fmt.Sprint(w.Name.Namespace, w.LabelSets(), w.Ports) // fmt sorts the keys of maps
+		}
 		if _, known := index[key]; !known {
 			index[key], out = len(out), append(out, nil)
 		}

@@ -302,6 +302,29 @@ func TestUnchangedRoutesByLabelsAreNotCompared(t *testing.T) {
 	}
 }
 
+func TestPolicyIsComparedAtItsWorkloadsAlone(t *testing.T) {
+	state, plan := largeMesh(t, 200)
+	policy := decode(t, denyPolicy("team-1", "selector: {matchLabels: {app: s1}}, rules: [{}]"))
+	all := build.Compare(plan, plan.Step(analyze.Applied(state, policy).Snapshot())).Candidates()
+	if sidecars := slices.DeleteFunc(all, func(w *mesh.Workload) bool { return w.Ingress }); len(sidecars) != 5 {
+		t.Errorf("the forecast compares %d sidecars, want the 5 that the policy selects", len(sidecars))
+	}
+}
+
+func TestClientsOfOneNamespaceAreComparedOnce(t *testing.T) {
+	state, plan := largeMesh(t, 200)
+	gone := mesh.ObjectName{Kind: config.KindService, Namespace: "team-0", Name: "s0"}
+	plans, keys := build.Compare(plan, plan.Step(analyze.Applied(state, nil, gone).Snapshot())), map[string]bool{}
+	for _, w := range plans.Candidates() {
+		if w.Name.Namespace == "team-1" {
+			keys[plans.Alike(w)] = true
+		}
+	}
+	if len(keys) != 1 || keys[""] {
+		t.Errorf("the clients in team-1 have the keys %v, want one", keys)
+	}
+}
+
 // BenchmarkForecast measures the forecast for 2,000 services and 10,000 workloads.
 func BenchmarkForecast(b *testing.B) {
 	state, plan := largeMesh(b, 2000)
