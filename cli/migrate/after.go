@@ -24,6 +24,9 @@ func (p *planner) after() (out []fields) {
 			out = append(out, o.fields)
 		}
 	}
+	if !p.hasPods() {
+		return out
+	}
 	for _, workloads := range p.workloads {
 		for _, w := range workloads {
 			out = append(out, w.podsAfter()...)
@@ -31,6 +34,10 @@ func (p *planner) after() (out []fields) {
 	}
 	return out
 }
+
+// hasPods reports whether the analysis gets pods. Without any, it assumes workloads for every Service, which a few templates
+// in files would not replace.
+func (p *planner) hasPods() bool { return p.input.InCluster || len(p.byKind["Pod"]) > 0 }
 
 // podsAfter keeps the names and addresses of the pods. A workload that has no pod now, such as a CronJob, gets one.
 func (w *workload) podsAfter() (out []fields) {

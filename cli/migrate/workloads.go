@@ -41,7 +41,7 @@ type workload struct {
 	gateway     bool
 	// relabel is the label that moves a workload that does not follow its namespace; empty if it needs none.
 	relabel struct{ key, value string }
-	// moved is the injected pod, as [inject.Apply] returns it; nil if the workload gets no proxy.
+	// moved is the injected pod, as [inject.Apply] returns it, or empty if nothing will read it; nil if the workload gets no proxy.
 	moved fields
 }
 
@@ -225,7 +225,10 @@ func (p *planner) move(w *workload, injector inject.Config, namespace inject.Nam
 	}
 	decision, err := injector.Decide(request)
 	if err == nil && decision.Skipped == "" {
-		w.moved, err = inject.Apply(request.Pod, decision.Patch)
+		w.moved = fields{}
+		if p.hasPods() {
+			w.moved, err = inject.Apply(request.Pod, decision.Patch)
+		}
 	}
 	switch level := namespace.Labels["pod-security.kubernetes.io/enforce"]; {
 	case err != nil:

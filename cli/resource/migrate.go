@@ -92,8 +92,6 @@ func filesToMigrate(g *command.Globals, offline Config, request *adminpb.ApplyRe
 			compiled.Gateway.IstioRevision = new(istiotrust.Revision)
 		}
 	}
-	// Without any Pod, the analysis assumes workloads for every Service, which a few templates would not replace.
-	hasPods := slices.ContainsFunc(in.Objects, func(o map[string]any) bool { return o["kind"] == "Pod" })
 	in.Analyze = func(after []map[string]any, settings map[string]any) []mesh.Finding {
 		text, _ := json.Marshal(settings) // decoded JSON always encodes
 		// The conversion has reported its findings.
@@ -101,9 +99,7 @@ func filesToMigrate(g *command.Globals, offline Config, request *adminpb.ApplyRe
 		updates := terminal.Map(slices.Concat(objects, converted), func(o config.Object) mesh.Update {
 			return mesh.SetObject{Name: o.ID(), Value: o.Value}
 		})
-		if hasPods {
-			converted = append(converted, offline.Pods(after)...)
-		}
+		converted = append(converted, offline.Pods(after)...)
 		return append(offline.Analyze(nil, slices.Concat(objects, converted)), offline.Differences(updates)...)
 	}
 	return in

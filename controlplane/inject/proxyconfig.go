@@ -30,6 +30,9 @@ const maxConcurrency = 256
 type proxyFields map[string]json.RawMessage
 
 func proxyFieldsOf(annotations map[string]string) (fields proxyFields, err error) {
+	if annotations[proxyConfig] == "" {
+		return nil, nil
+	}
 	if err := yamlstream.Unmarshal([]byte(annotations[proxyConfig]), &fields); err != nil {
 		return nil, fmt.Errorf("annotation %s: %w", proxyConfig, err)
 	}
