@@ -8,6 +8,7 @@ import (
 	"io"
 	"net"
 	"net/http"
+	"path/filepath"
 	"strings"
 	"testing"
 	"time"
@@ -113,6 +114,12 @@ func TestGatewayLimitOutlastsOtherChanges(t *testing.T) {
 	c.await("a", "/tea", "418 ")
 	staysEmpty("a rejected filter and its correction")
 
+	eventually(t, time.Minute, func() string { // an agent writes its cache at most once a second
+		if text, err := cachedResources(filepath.Join(d.dir, "east", "ingress")); !strings.Contains(string(text), "/tea") {
+			return fmt.Sprint("the gateway's cache lacks the filter; error: ", err)
+		}
+		return ""
+	})
 	d.fault(t, "kill", "east/controlplane")
 	d.fault(t, "kill", "east/ingress")
 	d.fault(t, "restore", "east/ingress")
