@@ -19,7 +19,7 @@ import (
 // cacheFile is the last good configuration: a line with the format, the SHA-256 of the rest, and the rest: one
 // DeltaDiscoveryResponse with every resource of every type. Agents of every release read it. journal.go adds later changes.
 //
-// It is replaced after the start, at shutdown, when secrets or trust bundles change, and when the journal is as large as this file.
+// It is replaced after the start, at shutdown, when trust changes or a secret is removed, and when the journal is as large as this file.
 const cacheFile = "xds.cache"
 
 // cacheMagic starts the file. Another format gets another number; a file with one this program does not know is

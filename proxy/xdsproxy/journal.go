@@ -8,6 +8,7 @@ import (
 	"path/filepath"
 	"slices"
 
+	tlsv3 "github.com/envoyproxy/go-control-plane/envoy/extensions/transport_sockets/tls/v3"
 	discoveryv3 "github.com/envoyproxy/go-control-plane/envoy/service/discovery/v3"
 	"google.golang.org/protobuf/encoding/protowire"
 	"google.golang.org/protobuf/proto"
@@ -41,13 +42,23 @@ type cacheWriter struct {
 func (w *cacheWriter) write(state xds.State) error {
 	before := w.state
 	w.state = state
-	same := func(typeURL string) bool { return before.Version(typeURL) == state.Version(typeURL) }
 	_, err := os.Stat(filepath.Join(w.dir, cacheFile))
-	if err == nil && w.room > 0 && same(xds.SecretType) && same(xds.BundleType) && w.appendChanges(before) {
+	if err == nil && w.room > 0 && sameTrust(before, state) && w.appendChanges(before) {
 		return nil
 	}
 	w.behind = true
 	return w.compact()
+}
+
+// sameTrust reports whether two states have the same bundles and secrets, except for new or renewed certificates.
+func sameTrust(before, after xds.State) bool {
+	changed, removed := xds.Diff(before, after, xds.SecretType)
+	verifies := func(name string) bool {
+		r, _ := after.Get(xds.SecretType, name)
+		secret := &tlsv3.Secret{}
+		return r.Body.UnmarshalTo(secret) != nil || secret.GetTlsCertificate() == nil
+	}
+	return len(removed) == 0 && !slices.ContainsFunc(changed, verifies) && before.Version(xds.BundleType) == after.Version(xds.BundleType)
 }
 
 // appendChanges reports whether the journal leads to w.state now.

@@ -13,6 +13,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	tlsv3 "github.com/envoyproxy/go-control-plane/envoy/extensions/transport_sockets/tls/v3"
 	"google.golang.org/protobuf/types/known/anypb"
 
 	"isthmus.dev/isthmus/proxy/proxytest"
@@ -76,6 +77,23 @@ func TestChangeWritesAsMuchAmongTenTimesTheHosts(t *testing.T) {
 	if few, many := written(20), written(200); few != many {
 		t.Errorf("a change writes %d bytes among 20 hosts, and %d among 200", few, many)
 	}
+}
+
+func TestOnlyCertificatesAmongSecretsGoToTheJournal(t *testing.T) {
+	d := newDisk(t, 100)
+	put := func(s *tlsv3.Secret) {
+		d.check(d.write(d.state.Apply(xds.SecretType, []xds.Resource{proxytest.Must(xds.New(s.Name, s))(t)}, nil)))
+	}
+	first := d.state
+	for _, chain := range []string{"new", "renewed"} {
+		certificate := &tlsv3.TlsCertificate{CertificateChain: inlineBytes([]byte(chain))}
+		put(&tlsv3.Secret{Name: "site", Type: &tlsv3.Secret_TlsCertificate{TlsCertificate: certificate}})
+		d.expect(chain, d.state, first)
+	}
+	put(&tlsv3.Secret{Name: "ca", Type: &tlsv3.Secret_ValidationContext{ValidationContext: &tlsv3.CertificateValidationContext{}}})
+	d.expect("a CA", d.state, d.state)
+	d.check(d.write(d.state.Apply(xds.SecretType, nil, []string{"site"})))
+	d.expect("a removed key", d.state, d.state)
 }
 
 func TestJournalStaysAboutAsSmallAsTheCache(t *testing.T) {
