@@ -3,6 +3,7 @@ package translate
 import (
 	"crypto/sha256"
 	"fmt"
+	"regexp"
 	"slices"
 
 	matcherv3 "github.com/cncf/xds/go/xds/type/matcher/v3"
@@ -37,8 +38,10 @@ const sentFilter, sentHeader = "isthmus.sent", ownHeaders + "sent"
 
 var (
 	budgetScript = resilience.Budget().GetDefaultSourceCode().GetInlineString()
-	budgetHost   = rule.Encode(&routev3.VirtualHost{
-		Metadata:                    metadata(resilience.BudgetName, map[string]string{"script": budgetScript}),
+	// luaLayout matches indentation, blank lines and lines with only a comment, which no virtual host needs.
+	luaLayout  = regexp.MustCompile(`(?m)^ *(--.*\n|\n)?`)
+	budgetHost = rule.Encode(&routev3.VirtualHost{
+		Metadata:                    metadata(resilience.BudgetName, map[string]string{"script": luaLayout.ReplaceAllString(budgetScript, "")}),
 		IncludeIsTimeoutRetryHeader: true, IncludeRequestAttemptCount: true,
 	})
 	// budgetFilters are a router's upstream filters, which see every attempt of a request. Every response counts towards the
