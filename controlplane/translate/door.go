@@ -13,6 +13,7 @@ import (
 	endpointv3 "github.com/envoyproxy/go-control-plane/envoy/config/endpoint/v3"
 	listenerv3 "github.com/envoyproxy/go-control-plane/envoy/config/listener/v3"
 	setfilterstatev3 "github.com/envoyproxy/go-control-plane/envoy/extensions/filters/common/set_filter_state/v3"
+	hcmv3 "github.com/envoyproxy/go-control-plane/envoy/extensions/filters/network/http_connection_manager/v3"
 	rbacv3 "github.com/envoyproxy/go-control-plane/envoy/extensions/filters/network/rbac/v3"
 	statev3 "github.com/envoyproxy/go-control-plane/envoy/extensions/filters/network/set_filter_state/v3"
 	internalv3 "github.com/envoyproxy/go-control-plane/envoy/extensions/transport_sockets/internal_upstream/v3"
@@ -112,6 +113,7 @@ func (d *Door) Resources(t *mesh.Trust, labels map[string]string, guard rule.Gua
 // chains returns the filter chains of the port for one kind of client, and the choice for plaintext connections, which may be nil.
 func (d *Door) chains(v *view, labels map[string]string, guard rule.Guard, find Lookup, client clientKind) (set *chainSet, plaintext *choice) {
 	set = &chainSet{}
+	filters := sharingManager(func(w *Way) *hcmv3.HttpConnectionManager { return w.manager(guard, client) })
 	taken := map[mesh.Host]bool{} // server names: each is reserved for the server that lists it
 	for _, way := range d.Ways {
 		way.reserve(taken, true)
@@ -128,7 +130,7 @@ func (d *Door) chains(v *view, labels map[string]string, guard rule.Guard, find 
 			}
 		}
 		if !way.Whole {
-			route(way.Names, set.add(way.filterChain(way.Name, managed(way.manager(guard, client)))))
+			route(way.Names, set.add(way.filterChain(way.Name, filters(way))))
 			continue
 		}
 		way.reserve(taken, false)

@@ -57,13 +57,13 @@ func (d *Door) http3(guard rule.Guard) *listenerv3.Listener {
 		EnableReusePort: yes(),
 	}
 	l.Address.GetSocketAddress().Protocol = corev3.SocketAddress_UDP
-	set := &chainSet{}
+	set, filters := &chainSet{}, sharingManager(func(w *Way) *hcmv3.HttpConnectionManager { return w.managerHTTP3(guard) })
 	var anyName *choice
 	for _, way := range d.Ways {
 		if way.HTTP3 == 0 {
 			continue
 		}
-		to := set.add(&listenerv3.FilterChain{Name: way.Name, TransportSocket: way.quic(), Filters: managed(way.managerHTTP3(guard))})
+		to := set.add(&listenerv3.FilterChain{Name: way.Name, TransportSocket: way.quic(), Filters: filters(way)})
 		if len(way.Names) == 0 {
 			anyName = to
 		} else {

@@ -1,10 +1,12 @@
 package translate
 
 import (
+	"reflect"
 	"slices"
 	"strings"
 
 	corev3 "github.com/envoyproxy/go-control-plane/envoy/config/core/v3"
+	listenerv3 "github.com/envoyproxy/go-control-plane/envoy/config/listener/v3"
 	routev3 "github.com/envoyproxy/go-control-plane/envoy/config/route/v3"
 	grpcwebv3 "github.com/envoyproxy/go-control-plane/envoy/extensions/filters/http/grpc_web/v3"
 	hcmv3 "github.com/envoyproxy/go-control-plane/envoy/extensions/filters/network/http_connection_manager/v3"
@@ -14,6 +16,7 @@ import (
 
 	"isthmus.dev/isthmus/mesh"
 	"isthmus.dev/isthmus/rule"
+	"isthmus.dev/isthmus/rule/envoyfilter"
 	"isthmus.dev/isthmus/xds"
 	"isthmus.dev/isthmus/xds/xdsname"
 )
@@ -135,6 +138,24 @@ func (w *Way) manager(guard rule.Guard, client clientKind) *hcmv3.HttpConnection
 	// A JWT or an external authorizer can select another route than the CORS filter saw, so the filter runs again after them.
 	m.HttpFilters = append(m.HttpFilters, corsFilter.HTTP, httpFilter(routerFilter, retryingRouter(guard.Protocols, calls)))
 	return m
+}
+
+// sharingManager returns the network filters of each way of one port. Only tunings and the name of the routes make their
+// connection managers differ, so it builds and encodes one only when the tunings differ from those of the previous way.
+func sharingManager(build func(*Way) *hcmv3.HttpConnectionManager) func(*Way) []*listenerv3.Filter {
+	var shared *listenerv3.Filter // without routes
+	var tunings []envoyfilter.Tuning
+	routes := &hcmv3.HttpConnectionManager{}
+	return func(w *Way) []*listenerv3.Filter {
+		if shared == nil || !reflect.DeepEqual(tunings, w.extensions.Tunings) {
+			m := build(w)
+			routes.RouteSpecifier, m.RouteSpecifier = m.RouteSpecifier, nil
+			shared, tunings = managed(m)[0], w.extensions.Tunings
+		}
+		routes.GetRds().RouteConfigName = w.Name
+		config := &anypb.Any{TypeUrl: shared.GetTypedConfig().TypeUrl, Value: slices.Concat(shared.GetTypedConfig().Value, rule.Encode(routes))}
+		return []*listenerv3.Filter{{Name: shared.Name, ConfigType: &listenerv3.Filter_TypedConfig{TypedConfig: config}}}
+	}
 }
 
 // gatewayPolicies is the per-filter configuration of a gateway's route configuration. Envoy decides by a request's first route
