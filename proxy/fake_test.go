@@ -44,6 +44,7 @@ type controlPlane struct {
 	epoch      atomic.Uint64 // of certificates; each health stream is told at its start
 
 	edge    atomic.Bool // certificates are those of the edge proxy edge-1
+	ingress atomic.Bool // certificates are those of an ingress gateway
 	mute    atomic.Bool // requests for hosts get no response
 	state   atomic.Pointer[xds.State]
 	status  atomic.Pointer[[]xds.TypeStatus]
@@ -231,6 +232,9 @@ func (f fakeIdentity) Issue(_ context.Context, req *workloadpb.IssueRequest) (*w
 	}
 	if c.edge.Load() {
 		leaf.ID, leaf.CommonName, leaf.Unit = mesh.WorkloadID(proxytest.TrustDomain, mesh.SystemNamespace, mesh.EdgeAccount), "edge-1", string(mesh.Edge)
+	}
+	if c.ingress.Load() {
+		leaf.Unit = string(mesh.Ingress)
 	}
 	if req.Purpose == workloadpb.IssueRequest_APPLICATION {
 		leaf.CommonName, leaf.Unit = "", ""

@@ -8,6 +8,7 @@ import (
 
 	"isthmus.dev/isthmus/cli/command"
 	"isthmus.dev/isthmus/internal/terminal"
+	"isthmus.dev/isthmus/xds/xdsname"
 )
 
 func clusterTable(p *terminal.Printer, d *dump, _ time.Time) {
@@ -48,6 +49,9 @@ func listenerTable(p *terminal.Printer, d *dump, _ time.Time) {
 		}
 		chains, otherwise := command.JSONList(it.body, "filter_chains"), command.JSONField(it.body, "default_filter_chain")
 		for _, chain := range chains {
+			if strings.HasPrefix(command.JSONText(chain, "name"), xdsname.ManagerPrefix) {
+				continue
+			}
 			match := listed(command.JSONList(it.body, "filter_chain_matcher", "matcher_list", "matchers"), command.JSONText(chain, "name"))
 			if match == "" {
 				match = chainMatch(command.JSONField(chain, "filter_chain_match"))
@@ -113,6 +117,10 @@ func chainMatch(match any) string {
 func chainDestination(chain any) string {
 	var bySNI bool
 	for _, filter := range command.JSONList(chain, "filters") {
+		if rest, ok := strings.CutPrefix(command.JSONText(filter, "name"), xdsname.ManagerPrefix); ok {
+			_, routes, _ := strings.Cut(rest, "|")
+			return "route " + routes
+		}
 		config := command.JSONField(filter, "typed_config")
 		switch kind := command.JSONText(config, "@type"); {
 		case strings.HasSuffix(kind, ".SniCluster"):

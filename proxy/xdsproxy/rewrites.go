@@ -76,6 +76,7 @@ func (p *publisher) rewrites() []namedRewrite {
 		// Only the agent knows the limits of file descriptors and memory.
 		{"upstreamlimit", p.cfg.Upstreams},
 		// Moves a gateway's filters out of its routes, so that they keep their state. It follows every rewrite of routes.
+		// It also moves the connection managers out of a gateway's listeners, before any rewrite of listeners.
 		// Only the agent knows which filters and routes Envoy has accepted.
 		{"ecds", p.slots},
 	}

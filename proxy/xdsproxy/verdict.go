@@ -195,5 +195,11 @@ func (r *envoyReport) status(typeURL string) (s xds.TypeStatus, ok bool) {
 	if i < 0 {
 		return s, false
 	}
-	return r.types[i], true
+	s = r.types[i]
+	if typeURL == xds.ListenerType || typeURL == xds.RouteType {
+		// A gateway's Envoy requests its routes only when it has the connection managers of its listeners.
+		extensions, asked := r.status(xds.ExtensionType)
+		s.Settled = s.Settled && (!asked || extensions.Settled)
+	}
+	return s, true
 }

@@ -14,6 +14,7 @@ import (
 // statuses are of one type, written "c", "c+" or "c-bad": asked for, settled, settled with refused resources.
 func statuses(words ...string) []xds.TypeStatus {
 	types := map[byte]string{'c': xds.ClusterType, 'e': xds.EndpointType, 'l': xds.ListenerType, 'r': xds.RouteType, 's': xds.SecretType}
+	types['x'] = xds.ExtensionType
 	var out []xds.TypeStatus
 	for _, w := range words {
 		s := xds.TypeStatus{TypeURL: types[w[0]], Settled: len(w) > 1}
@@ -91,6 +92,8 @@ func TestVerdict(t *testing.T) {
 			gone(1), passes(6 * time.Second), says(2, 1, "c"), passes(time.Second), gone(2), passes(4 * time.Second), says(3, 1, "c")}, "ser", "scelr"},
 		{"one that came back whole has its time again", []step{all, serves, passes(tick),
 			gone(1), passes(6 * time.Second), says(2, 1, "s+", "c+", "e+", "l+", "r+"), passes(time.Second), gone(2), passes(6 * time.Second)}, "", "scelr"},
+		{"a gateway's Envoy may yet request routes while it lacks a connection manager", []step{all, serves, passes(tick),
+			says(1, 1, "s+", "c+", "e+", "l+", "r+", "x")}, "sce", ""},
 		{"refused is an answer, and no success", []step{all, says(1, 1, "s+", "c+", "e+", "l-bad", "r+"), passes(time.Second)}, "scelr", "l"},
 	}
 	for _, test := range tests {

@@ -20,6 +20,9 @@ const (
 	DirectPrefix = "direct_"
 	// EdgePrefix precedes the port in the name of an import's listener on an edge proxy. Its filter chain is named HOST:PORT.
 	EdgePrefix = "edge_"
+	// ManagerPrefix precedes HASH|ROUTES in the name of a connection manager that a gateway's agent serves by ECDS. It also starts
+	// the names of the filter chains with which Envoy only validates such managers.
+	ManagerPrefix = "manager|"
 )
 
 // Envoy clusters.

@@ -50,7 +50,7 @@ func movesFilters(t *testing.T, s *sidecar) {
 	const limit, slot = "isthmus.limit", "isthmus.limit|http.80"
 	sent := limitedGatewayState()
 	var names []string
-	for _, f := range everywhere[*hcmv3.HttpFilter](s.serve(t, xdsproxy.Config{Kind: mesh.Ingress}, sent), xds.ListenerType) {
+	for _, f := range everywhere[*hcmv3.HttpFilter](s.serve(t, xdsproxy.Config{Kind: mesh.Ingress}, sent), xds.ExtensionType) {
 		names = append(names, f.Name)
 	}
 	if at := slices.Index(names, slot); at < 0 || names[at+1] != limit {

@@ -1,4 +1,5 @@
 // Package ecds keeps the state of a gateway's filters, such as token buckets and cached keys, across changes of its routes.
+// It also keeps a gateway's listeners small, by serving their connection managers separately (managers.go).
 //
 // The translator puts those filters into chains in the route configuration, which Envoy rebuilds with every version. This
 // package moves each chain into a slot: a filter of the listener that Envoy configures by ECDS, and that a route enables.
@@ -43,6 +44,7 @@ type Slots struct {
 	events []event
 
 	// Owned by the Driver's goroutine.
+	managers  managers
 	routes    map[string]*routes
 	slots     map[string]map[string]*slot // those that Envoy has requested, by route configuration and filter
 	resources xds.State                   // of the slots
@@ -96,7 +98,7 @@ func (s *Slots) Steps() []rewrite.Step {
 	}}
 }
 
-// advance applies what Envoy has sent, and adds the resources of the slots to a configuration.
+// advance applies what Envoy has sent, and adds the resources of the managers and the slots to a configuration.
 func (s *Slots) advance(state xds.State) xds.State {
 	s.mu.Lock()
 	events := s.events
@@ -105,7 +107,7 @@ func (s *Slots) advance(state xds.State) xds.State {
 	for _, e := range events {
 		s.apply(e)
 	}
-	return xds.Union(state, s.resources)
+	return xds.Union(state, s.managers.move(state), s.resources)
 }
 
 func (s *Slots) apply(e event) {

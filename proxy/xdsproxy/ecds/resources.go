@@ -31,25 +31,29 @@ var (
 	}}}
 )
 
-// withSlots adds a slot before each filter that runs a route's chain. It does not depend on the policies, whose changes would
+// addSlots adds a slot before each filter that runs a route's chain. It does not depend on the policies, whose changes would
 // otherwise close connections. A slot has no default, so Envoy waits for it before it serves a route that may need it.
+func addSlots(m *hcmv3.HttpConnectionManager) (changed bool) {
+	for i, f := range slices.Backward(slices.Clone(m.HttpFilters)) {
+		if m.GetRds() == nil || !f.GetTypedConfig().MessageIs(&chainv3.FilterChainConfig{}) {
+			continue
+		}
+		source := &corev3.ExtensionConfigSource{ConfigSource: m.GetRds().ConfigSource, TypeUrls: []string{f.GetTypedConfig().TypeUrl}}
+		m.HttpFilters, changed = slices.Insert(m.HttpFilters, i, &hcmv3.HttpFilter{
+			Name: slotName(m.GetRds().RouteConfigName, f.Name), Disabled: true,
+			ConfigType: &hcmv3.HttpFilter_ConfigDiscovery{ConfigDiscovery: source},
+		}), true
+	}
+	return changed
+}
+
+// withSlots is addSlots for the managers that remain in a listener.
 func withSlots(_ *rewrite.Call, r xds.Resource) (xds.Resource, error) {
 	l, changed := &listenerv3.Listener{}, false
 	if err := r.Body.UnmarshalTo(l); err != nil {
 		return r, err
 	}
-	add := func(m *hcmv3.HttpConnectionManager) {
-		for i, f := range slices.Backward(slices.Clone(m.HttpFilters)) {
-			if m.GetRds() == nil || !f.GetTypedConfig().MessageIs(&chainv3.FilterChainConfig{}) {
-				continue
-			}
-			source := &corev3.ExtensionConfigSource{ConfigSource: m.GetRds().ConfigSource, TypeUrls: []string{f.GetTypedConfig().TypeUrl}}
-			m.HttpFilters, changed = slices.Insert(m.HttpFilters, i, &hcmv3.HttpFilter{
-				Name: slotName(m.GetRds().RouteConfigName, f.Name), Disabled: true,
-				ConfigType: &hcmv3.HttpFilter_ConfigDiscovery{ConfigDiscovery: source},
-			}), true
-		}
-	}
+	add := func(m *hcmv3.HttpConnectionManager) { changed = addSlots(m) || changed }
 	for _, chain := range append(slices.Clip(l.FilterChains), l.DefaultFilterChain) {
 		for _, f := range chain.GetFilters() {
 			packed.Edit(f.GetTypedConfig(), &hcmv3.HttpConnectionManager{}, add)

@@ -1,6 +1,12 @@
 package ecds
 
-import "isthmus.dev/isthmus/xds"
+import (
+	"slices"
+	"strings"
+
+	"isthmus.dev/isthmus/xds"
+	"isthmus.dev/isthmus/xds/xdsname"
+)
 
 type eventKind uint8
 
@@ -48,6 +54,7 @@ func (s *Stream) Asked(request xds.Request) {
 			events = append(events, event{kind: slotDropped, name: name})
 		}
 	}
+	events = slices.DeleteFunc(events, func(e event) bool { return strings.HasPrefix(e.name, xdsname.ManagerPrefix) })
 	if len(events) == 0 || !s.slots.enabled {
 		return
 	}
