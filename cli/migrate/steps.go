@@ -309,7 +309,8 @@ const ourRevision = revisionLabel + "=" + istiotrust.Revision
 // moveSteps moves a namespace. It restarts only the workloads that have Istio's proxy.
 func (p *planner) moveSteps(n *Namespace) {
 	var s script
-	if have := labelsOf(p.find(config.KindNamespace, "", n.Name)); n.relabel {
+	have := labelsOf(p.find(config.KindNamespace, "", n.Name))
+	if n.relabel {
 		p.pinGateways(&s, n.Name, cmp.Or(have[revisionLabel], "default"))
 		s.labelled = append(s.labelled, p.find(config.KindNamespace, "", n.Name))
 		s.add(p.command("kubectl", "label", "namespace", n.Name, injectionLabel+"-", ourRevision, "--overwrite"),
@@ -317,6 +318,9 @@ func (p *planner) moveSteps(n *Namespace) {
 	}
 	var restart, rolling, manual []string
 	for _, w := range p.workloads[n.Name] {
+		if w.relabel.key == "" && (n.relabel || have[revisionLabel] == istiotrust.Revision) && p.overridesNamespace(w) {
+			w.relabel.key = revisionLabel // removed: with our revision, neither mesh would inject it while the namespace moves back
+		}
 		patches := w.relabel.key != "" && w.fields != nil
 		if patches {
 			p.relabel(&s, w)
@@ -324,6 +328,8 @@ func (p *planner) moveSteps(n *Namespace) {
 		switch {
 		case w.istio == 0, w.kind == "Job" && w.relabel.key == "": // a Job ends by itself
 		case w.provisionedFor() != "":
+		case !w.rolls() && w.relabel.key != "" && !patches && w.relabel.value == "":
+			manual = append(manual, w.ref()+" without the label "+w.relabel.key)
 		case !w.rolls() && w.relabel.key != "" && !patches:
 			manual = append(manual, w.ref()+" with the label "+w.relabel.key+"="+w.relabel.value)
 		case !w.rolls():
@@ -358,16 +364,23 @@ func (p *planner) moveSteps(n *Namespace) {
 	}
 }
 
+// overridesNamespace reports whether Istio injects a workload by its own revision label, whichever revision its namespace has.
+func (p *planner) overridesNamespace(w *workload) bool {
+	own := w.labels[revisionLabel]
+	return own != "" && own != istiotrust.Revision && w.labels[sidecarLabel] != "false" && w.provisionedFor() == "" &&
+		slices.ContainsFunc(p.revisions, func(r *revision) bool { return at(r.values, labelPrecedence) == "pod" })
+}
+
 // rolls reports whether a change of the template replaces all pods.
 func (w *workload) rolls() bool {
 	return w.fields != nil && at(w.fields, "spec.paused") != true && text(w.fields, "spec.updateStrategy.type") != "OnDelete" &&
 		number(w.fields, "spec.updateStrategy.rollingUpdate.partition") == 0
 }
 
-// relabel changes a workload's template. A release of Istio's chart gateway changes through Helm, whose next upgrade would
-// otherwise conflict with the patch.
+// relabel changes a workload's template; an empty value removes the label. A release of Istio's chart gateway changes through
+// Helm, whose next upgrade would otherwise conflict with the patch.
 func (p *planner) relabel(s *script, w *workload) {
-	before, set := w.labels[w.relabel.key]
+	before := w.labels[w.relabel.key]
 	if by := ownerOf(w.fields); by.release != "" && by.chart == "gateway" && w.relabel.key == revisionLabel {
 		upgrade := func(revision string) string {
 			return p.helmUpgrade(by, "ISTIO_GATEWAY_CHART", "--set-string", "revision="+revision)
@@ -376,16 +389,16 @@ func (p *planner) relabel(s *script, w *workload) {
 		s.add(upgrade(w.relabel.value), upgrade(before))
 		return
 	}
-	patch := func(value any) string {
-		template := with(nil, templatePaths[w.kind]+".metadata.labels", fields{w.relabel.key: value})
+	patch := func(value string) string {
+		label := fields{w.relabel.key: nil}
+		if value != "" {
+			label[w.relabel.key] = value
+		}
+		template := with(nil, templatePaths[w.kind]+".metadata.labels", label)
 		return p.kubectl(w.namespace, "patch", w.ref(), "-p", string(encoded(template)))
 	}
-	undo := patch(nil)
-	if set {
-		undo = patch(before)
-	}
 	s.labelled = append(s.labelled, w.fields)
-	s.add(patch(w.relabel.value), undo)
+	s.add(patch(w.relabel.value), patch(before))
 }
 
 // pinGateways keeps a namespace's Gateway API Gateways from following its label. Istio 1.28 removes the listeners from all

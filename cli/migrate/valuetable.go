@@ -36,8 +36,11 @@ var istioDefaults = map[string]string{
 	"sidecarInjectorWebhook.reinvocationPolicy": "Never", "telemetry.v2.stackdriver.enabled": "false", "traceSampling": "1",
 	"cni.enabled": "false", "cni.cniNetnsDir": "/var/run/netns", "meshConfig.enablePrometheusMerge": "true",
 	"meshConfig.defaultConfig.drainDuration": "45s", "env.ISTIO_DUAL_STACK": "false",
-	"meshConfig.defaultConfig.proxyMetadata.ISTIO_DUAL_STACK": "false",
+	"meshConfig.defaultConfig.proxyMetadata.ISTIO_DUAL_STACK": "false", labelPrecedence: "namespace",
 }
+
+// labelPrecedence is "pod" if a pod's revision label selects Istio's injector even in a namespace of another revision.
+const labelPrecedence = "sidecarInjectorWebhook.revisionLabelPrecedence"
 
 // harmless are the values that change nothing for applications once Istio is gone.
 var harmless = strings.Fields(
@@ -45,10 +48,10 @@ var harmless = strings.Fields(
 	`affinity autoscaleBehavior autoscaleEnabled autoscaleMax autoscaleMin base configMap cpu defaultRevision deploymentAnnotations
 	deploymentLabels enabled experimental initContainers ipFamilies ipFamilyPolicy keepaliveMaxServerConnectionAge memory nodeSelector
 	ownerName pdb podAnnotations podLabels replicaCount resources revision revisionTags rollingMaxSurge rollingMaxUnavailable
-	seccompProfile serviceAccountAnnotations serviceAnnotations sidecarInjectorWebhookAnnotations taint tolerations
-	topologySpreadConstraints volumeMounts volumes istiodRemote.injectionPath global.defaultPodDisruptionBudget global.defaultResources
-	global.enableReaderRBAC global.istiod global.logging global.omitSidecarInjectorConfigMap global.operatorManageWebhooks
-	global.priorityClassName global.resourceScope env.CLOUD_PLATFORM ` +
+	seccompProfile serviceAccountAnnotations serviceAnnotations sidecarInjectorWebhookAnnotations taint terminationGracePeriodSeconds
+	tolerations topologySpreadConstraints volumeMounts volumes istiodRemote.injectionPath global.defaultPodDisruptionBudget
+	global.defaultResources global.enableReaderRBAC global.istiod global.logging global.omitSidecarInjectorConfigMap
+	global.operatorManageWebhooks global.priorityClassName global.resourceScope env.CLOUD_PLATFORM ` +
 		// They select Istio's images, and start its proxy or its CNI plugin.
 		`hub image tag variant global.hub global.imagePullPolicy global.imagePullSecrets global.nativeNftables global.tag global.variant
 	global.proxy.componentLogLevel global.proxy.image global.proxy.readinessFailureThreshold global.proxy.readinessInitialDelaySeconds

@@ -137,6 +137,8 @@ func TestMigrateAccountsForIstiosValues(t *testing.T) {
 		{"global: {hub: a.test, mountMtlsCerts: false}, pilot: {replicaCount: 3, env: {}}", "defaultConfig: {discoveryAddress: a}", "", ""},
 		{"sidecarInjectorWebhook: {enableNamespacesByDefault: true}", "", "", "sidecarInjectorWebhook.enableNamespacesByDefault"},
 		{"sidecarInjectorWebhook: {rewriteAppHTTPProbe: false}", "", "", "sidecarInjectorWebhook.rewriteAppHTTPProbe"},
+		{"sidecarInjectorWebhook: {revisionLabelPrecedence: namespace}, pilot: {terminationGracePeriodSeconds: 30}", "", "", ""},
+		{"sidecarInjectorWebhook: {revisionLabelPrecedence: pod}", "", "", "sidecarInjectorWebhook.revisionLabelPrecedence"},
 		{"global: {ofALaterRelease: false}", "", "", "global.ofALaterRelease"},
 		{"pilot: {env: {PILOT_FILTER_GATEWAY_CLUSTER_CONFIG: 'true'}}", "", "", "env.PILOT_FILTER_GATEWAY_CLUSTER_CONFIG"},
 		{"", "extensionProviders: [{name: a, opentelemetry: {service: b.c.svc.cluster.local, port: 4317}}]", "", "--otlp-endpoint"},
@@ -168,6 +170,23 @@ func TestMigrateAccountsForIstiosValues(t *testing.T) {
 		"machines' networks": {networks("fromCidr: 192.0.2.0/24"), "", "global.meshNetworks"},
 		"unreadable values":  {injectorValues("["), "bank shop", "cannot read Istio's values"},
 	})
+}
+
+func TestMoveRemovesRevisionLabelsThatOverrideTheNamespace(t *testing.T) {
+	for precedence, removes := range map[string]bool{"namespace": false, "pod": true} {
+		c := prepared(t)
+		c.objects = injectorValues("{global: {}, sidecarInjectorWebhook: {revisionLabelPrecedence: "+precedence+"}}") +
+			manifest("v1 Namespace", "/door", "labels: {istio.io/rev: blue}", "") +
+			controlled("Deployment", "door/web", "istio.io/rev: green", "", app, istioSidecar) +
+			pod("door/single", "labels: {istio.io/rev: green}", istioSidecar)
+		plan, _ := c.plan(t, "")
+		steps := fmt.Sprint(plan.Steps)
+		for _, text := range []string{`{"istio.io/rev":null}`, `{"istio.io/rev":"green"}`, "single without the label istio.io/rev"} {
+			if strings.Contains(steps, text) != removes {
+				t.Errorf("precedence %s: the steps have %q: got %t, want %t: %s", precedence, text, !removes, removes, steps)
+			}
+		}
+	}
 }
 
 func TestMigrateChangesObjectsThroughTheirOwner(t *testing.T) {
