@@ -125,6 +125,9 @@ func (c probeCall) outcome(facts map[string]string) string {
 	if _, reason, present := strings.Cut(facts["<www-authenticate"], `", `); present {
 		facts["<www-authenticate"] = reason // the realm before it repeats the URL
 	}
+	if strings.HasSuffix(c.URL, "/healthz/ready") && facts["<vary"] == "Accept-Encoding" {
+		delete(facts, "<vary") // Istio's agent can compress its responses, and ours need not
+	}
 	maps.DeleteFunc(facts, func(key, value string) bool {
 		return unseen.MatchString(key) && !slices.Contains(c.see, key) || key == "proto" && value == "HTTP/1.1"
 	})

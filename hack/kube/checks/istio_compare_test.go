@@ -109,6 +109,15 @@ func combine(cases []istioCase) istioCase {
 		byName[head] = document
 	}
 	all.name, all.objects = strings.Join(names, "+"), slices.Sorted(maps.Values(byName))
+	// One case's consistent hash also applies to the others' calls. Which pod a key leads to differs between the meshes.
+	objects := strings.Join(all.objects, "\n")
+	for i, call := range all.Calls {
+		hashed := strings.Contains(objects, "useSourceIp: true") ||
+			strings.Contains(objects, "httpHeaderName: x-user") && strings.Contains(call, " x-user:")
+		if hashed && !strings.HasSuffix(call, " sticky") {
+			all.Calls[i] += " sticky"
+		}
+	}
 	return all
 }
 
