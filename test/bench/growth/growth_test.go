@@ -54,7 +54,8 @@ func fault(s shape, r row, small, large figure) string {
 	if strings.HasSuffix(r.name, "MiB") {
 		noise = noiseMiB
 	}
-	if large.stopped || large.value-large.fixed > limit*max(0, small.value-small.fixed)+noise {
+	fixed := min(small.fixed, large.fixed) // they differ only by noise
+	if large.stopped || large.value-fixed > limit*max(0, small.value-fixed)+noise {
 		return text
 	}
 	return ""
