@@ -52,6 +52,7 @@ func startEtcd(b *testing.B) *clientv3.Client {
 	return client
 }
 
+func (c *cluster) key() string        { return fmt.Sprint(c.name, c.number) }
 func (c *cluster) port() int          { return 6440 + c.number }
 func (c *cluster) url() string        { return fmt.Sprintf("https://%s:%d", bridge, c.port()) }
 func (c *cluster) ip(host int) string { return fmt.Sprintf("10.0.%d.%d", c.number, host) }
@@ -66,13 +67,13 @@ func newCluster(b *testing.B, etcd *clientv3.Client, name string, number int) *c
 	c := &cluster{name: name, number: number, etcd: etcd}
 	c.ca = sh(b, `mkdir /run/%[1]s; cd /run/%[1]s; echo bench,bench,1,system:masters >tokens
 		openssl ecparam -name prime256v1 -genkey -noout -out key
-		openssl req -x509 -new -key key -subj /CN=bench -days 2 -addext subjectAltName=IP:%[2]s -out crt; cat crt`, name, bridge)
+		openssl req -x509 -new -key key -subj /CN=bench -days 2 -addext subjectAltName=IP:%[2]s -out crt; cat crt`, c.key(), bridge)
 	c.client = &http.Client{Timeout: time.Minute, Transport: &http.Transport{TLSClientConfig: trusting(c.ca), ForceAttemptHTTP2: true}}
-	spawn(b, "apiserver", fmt.Sprintf(`cd /run/%[1]s; exec %[2]s/kube-apiserver --etcd-servers=http://127.0.0.1:2379 --etcd-prefix=/%[1]s \
+	spawn(b, c.key(), fmt.Sprintf(`cd /run/%[1]s; exec %[2]s/kube-apiserver --etcd-servers=http://127.0.0.1:2379 --etcd-prefix=/%[1]s \
 		--bind-address=%[3]s --advertise-address=%[3]s --secure-port=%[4]d --service-cluster-ip-range=172.20.0.0/16 \
 		--service-account-issuer=https://kubernetes.default.svc.cluster.local --service-account-key-file=key \
 		--service-account-signing-key-file=key --tls-cert-file=crt --tls-private-key-file=key --token-auth-file=tokens \
-		--authorization-mode=AlwaysAllow`, name, *kubeDir, bridge, c.port()), "GOGC=400")
+		--authorization-mode=AlwaysAllow`, c.key(), *kubeDir, bridge, c.port()), "GOGC=400")
 	await(b, "start the API server", func() error { return c.request("GET", "/readyz", nil, nil) })
 	for document := range strings.SplitSeq(sh(b, "%s/bin/isthmus install -o yaml %s", root, chartValues), "\n---\n") {
 		c.install(b, document)
@@ -185,7 +186,7 @@ func (c *cluster) store(b *testing.B, objects ...object) {
 			}
 			value, err := runtime.Encode(encoder, o)
 			check(b, err)
-			puts = append(puts, clientv3.OpPut(path.Join("/", c.name, resource, o.GetNamespace(), o.GetName()), string(value)))
+			puts = append(puts, clientv3.OpPut(path.Join("/", c.key(), resource, o.GetNamespace(), o.GetName()), string(value)))
 		}
 		_, err := c.etcd.Txn(b.Context()).Then(puts...).Commit()
 		check(b, err)
@@ -194,7 +195,7 @@ func (c *cluster) store(b *testing.B, objects ...object) {
 
 // restoreAfter deletes the objects that are created during a benchmark, so that each contender finds the same cluster.
 func (c *cluster) restoreAfter(b *testing.B) {
-	ctx, prefix := context.WithoutCancel(b.Context()), "/"+c.name+"/"
+	ctx, prefix := context.WithoutCancel(b.Context()), "/"+c.key()+"/"
 	before, err := c.etcd.Get(ctx, prefix)
 	check(b, err)
 	b.Cleanup(func() {

@@ -17,6 +17,13 @@ import (
 	"isthmus.dev/isthmus/xds"
 )
 
+const (
+	// changeWindow includes Istio's debounce of 100 ms.
+	changeWindow = 300 * time.Millisecond
+	// idlePeriod is a multiple of the intervals of most periodic work.
+	idlePeriod = 30 * time.Second
+)
+
 // usedBy returns the hosts that the pods of a namespace use: one that all use, and ten of the next namespace.
 func (c *cluster) usedBy(namespace int) []string {
 	hosts := []string{serviceAt(0).host()}
@@ -26,8 +33,34 @@ func (c *cluster) usedBy(namespace int) []string {
 	return hosts
 }
 
-// controlPlane measures the rows start, pod, policy and route, and in the largest cluster the row rare.
-func (t trial) controlPlane(largest bool) {
+// controlPlanes measures the rows start, pod, policy and route, and in the largest cluster the row rare.
+func (all trials) controlPlanes(largest bool) {
+	var planes []*process
+	for _, t := range all {
+		planes = append(planes, t.startPlane())
+	}
+	if selected("start") {
+		all.alternate(*starts, func(i, _ int) { planes[i] = all[i].restart(planes[i]) })
+	}
+	each := fleets{trials: all}
+	for i, t := range all {
+		each.all = append(each.all, &fleet{trial: t, plane: planes[i].family()})
+	}
+	common := serviceAt(0)
+	if selected("pod", "policy", "route") {
+		each.grow(*fewProxies)
+		each.row("pod", uses(common), readiness(common))
+		each.row("policy", func(p *simulated) bool { return p.app == common.name }, marked(common.policy))
+		each.row("route", uses(common), marked(common.route))
+	}
+	if selected("rare") && largest {
+		each.grow(*allProxies)
+		each.row("rare", uses(serviceAt(1)), readiness(serviceAt(1)))
+	}
+}
+
+// startPlane returns when the control plane is idle.
+func (t trial) startPlane() *process {
 	c, common := t.east, serviceAt(0)
 	for n := range c.services / perNamespace {
 		t.mesh.scope(t.B, c, serviceAt(n*perNamespace).namespace, c.usedBy(n))
@@ -40,22 +73,7 @@ func (t trial) controlPlane(largest bool) {
 		}
 	}
 	plane.family().settle(t.B, 2*time.Second)
-	if selected("start") {
-		plane = t.restart(plane)
-	}
-	f := &fleet{trial: t, plane: plane.family()}
-	if selected("pod", "policy", "route") {
-		f.grow(*fewProxies)
-		t.profile("idle", "heap", 0)()
-		f.podRow("pod", common)
-		f.row("policy", func(p *simulated) bool { return p.app == common.name }, marked(common.policy))
-		f.row("route", uses(common), marked(common.route))
-	}
-	if selected("rare") && largest {
-		f.grow(*allProxies)
-		f.podRow("rare", serviceAt(1))
-		t.profile("rare", "heap", 0)()
-	}
+	return plane
 }
 
 // restart measures a start that finds the CA and the other stored state.
@@ -80,6 +98,8 @@ type fleet struct {
 	plane   processes
 	meter   meter
 	proxies []*simulated
+	// millicores is the mean use without changes, with periodic work.
+	millicores float64
 
 	mu       sync.Mutex // guards expected, and the state of each proxy
 	expected recognizer
@@ -118,8 +138,9 @@ func (f *fleet) grow(n int) {
 		})
 	}
 	f.awaitAll("each proxy has the routes of its hosts", func(p *simulated) bool { return len(p.unrouted) == 0 })
-	f.meter = newMeter(f.B, f.plane, 400*time.Millisecond, 13)
+	f.meter = newMeter(f.B, f.plane, changeWindow, 13)
 	f.record(f.plane.mib(f.B, "RssAnon"), "idle: %d Services, %d proxies: private MiB", f.east.services, n)
+	f.profile(fmt.Sprint("idle", n), "heap", 0)()
 }
 
 func (f *fleet) awaitAll(what string, holds func(*simulated) bool) {
@@ -135,55 +156,106 @@ func (f *fleet) awaitAll(what string, holds func(*simulated) bool) {
 	})
 }
 
-// row measures changes, each of which must reach exactly the proxies that it concerns.
-func (f *fleet) row(name string, concerns func(*simulated) bool, change func(turn int) ([]object, recognizer)) {
+// fleets has the fleet of each trial.
+type fleets struct {
+	trials
+	all []*fleet
+}
+
+func (each fleets) grow(n int) {
+	for _, f := range each.all {
+		f.grow(n)
+	}
+	stops := each.stopwatches()
+	time.Sleep(idlePeriod)
+	for i, f := range each.all {
+		used, seconds := stops[i]()
+		f.millicores = used / seconds
+		f.record(f.millicores, "idle: %d Services, %d proxies: millicores", f.east.services, n)
+	}
+}
+
+func (each fleets) stopwatches() (stops []func() (ms, seconds float64)) {
+	for _, f := range each.all {
+		stops = append(stops, f.plane.stopwatch(f.B))
+	}
+	return stops
+}
+
+// change returns the objects of one turn, and what shows them in xDS.
+type change func(c *cluster, turn int) ([]object, recognizer)
+
+// row makes the same changes in all meshes by turns.
+func (each fleets) row(name string, concerns func(*simulated) bool, next change) {
 	if !selected(name) {
 		return
 	}
-	defer f.profile(name, "cpu", time.Duration(*changes)*f.meter.window)()
-	concerned := slices.DeleteFunc(slices.Clone(f.proxies), func(p *simulated) bool { return !concerns(p) })
-	var delays []float64
-	costs := f.meter.costs(f.B, *changes+*changes%2, func(turn int) { // an even number leaves the pod ready
-		objects, expected := change(turn)
-		f.mu.Lock()
-		f.expected = expected
-		for _, p := range f.proxies {
-			p.arrived = time.Time{}
+	first, concerned := each.all[0], 0
+	for _, p := range first.proxies {
+		if concerns(p) {
+			concerned++
 		}
-		f.mu.Unlock()
-		begun, slowest := time.Now(), time.Duration(0)
-		f.east.store(f.B, objects...)
-		f.awaitAll(name+": a change reaches exactly the proxies that it concerns", func(p *simulated) bool {
-			slowest = max(slowest, p.arrived.Sub(begun))
-			return p.arrived.IsZero() != concerns(p)
-		})
-		delays = append(delays, 1000*slowest.Seconds())
+	}
+	row := fmt.Sprintf("%s: %d Services, %d of %d proxies", name, first.east.services, concerned, len(first.proxies))
+	turns := *changes + *changes%2 // an even number leaves a pod ready
+	var profiled []func()
+	for _, f := range each.all {
+		profiled = append(profiled, f.profile(name, "cpu", time.Duration(turns*len(each.all))*changeWindow))
+	}
+	stops := each.stopwatches()
+	each.alternate(turns, func(i, turn int) {
+		f := each.all[i]
+		objects, expected := next(f.east, turn)
+		var slowest time.Duration
+		cost := f.meter.cost(f.B, func() { slowest = f.deliver(name, objects, expected, concerns) })
+		f.recordRepeating(cost, planeTolerance, row+": CPU ms, median")
+		f.record(1000*slowest.Seconds(), "%s: ms to the last", row)
 	})
-	row := fmt.Sprintf("%s: %d Services, %d of %d proxies", name, f.east.services, len(concerned), len(f.proxies))
-	f.record(median(costs), "%s: CPU ms, median", row)
-	f.record(mean(costs), "%s: CPU ms, mean", row)
-	f.record(median(delays), "%s: ms to the last", row)
+	for i, f := range each.all {
+		used, seconds := stops[i]() // with delayed work and garbage collection
+		f.record((used-seconds*f.millicores)/float64(turns), "%s: CPU ms, mean", row)
+	}
+	for _, wait := range profiled {
+		wait()
+	}
+}
+
+// deliver stores objects, which must reach exactly the proxies that they concern. It returns the time until the last has them.
+func (f *fleet) deliver(row string, objects []object, expected recognizer, concerns func(*simulated) bool) (slowest time.Duration) {
+	f.mu.Lock()
+	f.expected = expected
+	for _, p := range f.proxies {
+		p.arrived = time.Time{}
+	}
+	f.mu.Unlock()
+	begun := time.Now()
+	f.east.store(f.B, objects...)
+	f.awaitAll(row+": a change reaches exactly the proxies that it concerns", func(p *simulated) bool {
+		slowest = max(slowest, p.arrived.Sub(begun))
+		return p.arrived.IsZero() != concerns(p)
+	})
+	return slowest
 }
 
 func uses(s service) func(*simulated) bool {
 	return func(p *simulated) bool { return slices.Contains(p.hosts, s.host()) }
 }
 
-func marked(inGeneration func(int) object) func(int) ([]object, recognizer) {
-	return func(turn int) ([]object, recognizer) {
+func marked(inGeneration func(int) object) change {
+	return func(_ *cluster, turn int) ([]object, recognizer) {
 		return []object{inGeneration(turn + 2)}, func(_, _ string, body []byte) bool { return bytes.Contains(body, []byte(marker(turn+2))) }
 	}
 }
 
-// podRow changes the readiness of a Service's last pod, which has no proxy.
-func (f *fleet) podRow(name string, s service) {
-	f.row(name, uses(s), func(turn int) ([]object, recognizer) {
+// readiness changes the readiness of a Service's last pod, which has no proxy.
+func readiness(s service) change {
+	return func(c *cluster, turn int) ([]object, recognizer) {
 		p := &s.pods[podsPerService-1]
 		p.unready = turn%2 == 0
-		return []object{f.east.pod(*p), s.slice()}, func(typeURL, name string, body []byte) bool {
+		return []object{c.pod(*p), s.slice()}, func(typeURL, name string, body []byte) bool {
 			return typeURL == xds.EndpointType && strings.HasSuffix(name, "||"+s.host()) && healthy(body) == podsPerService-1+turn%2
 		}
-	})
+	}
 }
 
 // healthy counts the usable endpoints of a ClusterLoadAssignment.

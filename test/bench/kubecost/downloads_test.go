@@ -27,8 +27,8 @@ func (t trial) downloads() {
 	sidecar := t.mesh.sidecar(t.B, c, client).family()
 	t.serveEndlessly(files.pods[0])
 
-	from := caller{client, fmt.Sprint(files.vip, ":", declaredHTTP), files.host()}
-	await(t.B, "a request through both sidecars", from.requests(1, 1, 1))
+	from := caller{t.B, client, fmt.Sprint(files.vip, ":", declaredHTTP), files.host()}
+	await(t.B, "a request through both sidecars", from.once(from.request))
 	var bodies []io.Reader
 	for range slowDownloads {
 		conn, err := client.dial("tcp", from.address)

@@ -90,7 +90,6 @@ func (isthmus) simulate(b *testing.B, c *cluster, p pod, hosts []string, observe
 }
 
 func (m isthmus) remote(b *testing.B, east, west *cluster, services ...service) (vips []string, proxies []*proxy) {
-	west.restoreAfter(b)
 	m.start(b, west, "")
 	m.gateway(b, east)
 	shared := services[0].namespace

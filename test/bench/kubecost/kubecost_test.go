@@ -1,20 +1,20 @@
 // Package kubecost measures CPU and memory on a real Kubernetes API server, beside earlier builds and Istio: `make bench-cost`.
 //
 // There are no kubelets or controllers. The benchmark writes their objects, and runs each real pod as a process in a network
-// namespace. No figure fails the run, but a change that does not arrive does.
+// namespace. Each mesh has its own API servers and addresses, so all run at once. A high figure does not fail the run; a ratio that
+// does not repeat, or a change that does not arrive, does.
 package kubecost
 
 import (
 	"flag"
 	"fmt"
-	"os"
+	"math/rand/v2"
 	"path/filepath"
 	"regexp"
 	"slices"
 	"strconv"
 	"strings"
 	"testing"
-	"text/tabwriter"
 )
 
 var (
@@ -26,8 +26,9 @@ var (
 	fewProxies = flag.Int("proxies", 100, "simulated proxies in the rows pod, policy and route")
 	allProxies = flag.Int("rare-proxies", 1000, "simulated proxies in the row rare")
 	headless   = flag.Int("headless", 100, "headless Services in the row headless")
-	changes    = flag.Int("changes", 20, "changes in each round of a row of the control plane")
-	rounds     = flag.Int("rounds", 3, "rounds of traffic, and turns of each control plane")
+	changes    = flag.Int("changes", 60, "changes in each row of the control plane")
+	starts     = flag.Int("starts", 5, "restarts of each control plane")
+	batches    = flag.Int("batches", 160, "batches of each kind of traffic")
 	profiles   = flag.String("profiles", "", "absolute path of a directory for profiles of each build's control plane")
 )
 
@@ -49,7 +50,7 @@ type contender interface {
 // observer is called with each xDS resource that a simulated proxy receives.
 type observer = func(typeURL, name string, body []byte)
 
-// trial is one contender's turn.
+// trial is one contender's part of a measurement.
 type trial struct {
 	*testing.B
 	mesh    contender
@@ -75,39 +76,65 @@ func BenchmarkCost(b *testing.B) {
 		}
 	}
 	isolate(b)
-	meshes, results := contenders(b), &table{values: map[[2]string][]float64{}}
-	defer results.print(meshes)
-	east := newCluster(b, startEtcd(b), "east", 1)
-	each := func(b *testing.B, name string, measure func(trial)) {
-		for _, m := range meshes {
-			b.Run(name+"/"+m.name(), func(b *testing.B) {
-				east.restoreAfter(b)
-				measure(trial{b, m, east, results})
-			})
-		}
+	meshes, etcd := contenders(b), startEtcd(b)
+	results := &table{meshes: meshes, values: map[[2]string][]float64{}, tolerance: map[string]float64{}}
+	defer results.print(b)
+	var all trials
+	for i, m := range meshes {
+		all = append(all, trial{b, m, newCluster(b, etcd, "east", 2*i+1), results})
 	}
 	if selected("headless") {
-		each(b, "headless", trial.headless)
+		all.inTurn(b, "headless", trial.headless)
 	}
 	if selected("downloads") {
-		each(b, "downloads", trial.downloads)
+		all.inTurn(b, "downloads", trial.downloads)
 	}
 	if selected(pathRows...) {
-		b.Run("two-clusters", func(b *testing.B) {
-			west := newCluster(b, east.etcd, "west", 2)
-			each(b, "paths", func(t trial) { t.paths(west) })
-		})
+		all.together(b, "paths", trials.paths)
 	}
 	for i, n := range counts {
-		if i == 0 && selected("memory") {
-			east.fill(b, n)
-			each(b, "memory", trial.memory)
+		memory := i == 0 && selected("memory")
+		if memory || selected(planeRows...) {
+			for _, t := range all {
+				t.east.fill(b, n)
+			}
+		}
+		if memory {
+			all.inTurn(b, "memory", trial.memory)
 		}
 		if selected(planeRows...) {
-			east.fill(b, n)
-			for range *rounds { // the contenders alternate, so that a slow minute of the machine hits them all
-				each(b, fmt.Sprint(n, "-services"), func(t trial) { t.controlPlane(i == len(counts)-1) })
-			}
+			all.together(b, fmt.Sprint(n, "-services"), func(all trials) { all.controlPlanes(i == len(counts)-1) })
+		}
+	}
+}
+
+// trials has one trial for each contender.
+type trials []trial
+
+// together runs a measurement of all contenders at once, and then restores their clusters.
+func (all trials) together(b *testing.B, name string, measure func(trials)) {
+	b.Run(name, func(b *testing.B) {
+		own := slices.Clone(all)
+		for i := range own {
+			own[i].B = b
+			own[i].east.restoreAfter(b)
+		}
+		measure(own)
+	})
+}
+
+func (all trials) inTurn(b *testing.B, name string, measure func(trial)) {
+	for _, t := range all {
+		trials{t}.together(b, name+"/"+t.mesh.name(), func(one trials) { measure(one[0]) })
+	}
+}
+
+// alternate gives each contender some turns. The order differs from round to round, so none always follows the same other.
+func (all trials) alternate(rounds int, turn func(contender, round int)) {
+	order := rand.New(rand.NewPCG(1, 1))
+	for round := range rounds {
+		for _, i := range order.Perm(len(all)) {
+			turn(i, round)
 		}
 	}
 }
@@ -123,47 +150,4 @@ func contenders(b *testing.B) (all []contender) {
 		all = append(all, istio{expose(b, *istioDir, "istio")})
 	}
 	return all
-}
-
-type table struct {
-	rows   []string
-	values map[[2]string][]float64 // of each round, by row and contender
-}
-
-func (t trial) record(value float64, format string, args ...any) {
-	row := fmt.Sprintf(format, args...)
-	if !slices.Contains(t.results.rows, row) {
-		t.results.rows = append(t.results.rows, row)
-	}
-	cell := [2]string{row, t.mesh.name()}
-	t.results.values[cell] = append(t.results.values[cell], value)
-}
-
-// print gives the median of each cell, its ratio to that of the last contender, and the range of its rounds.
-func (t *table) print(meshes []contender) {
-	w, base := tabwriter.NewWriter(os.Stdout, 0, 0, 2, ' ', 0), meshes[len(meshes)-1].name()
-	load, _ := os.ReadFile("/proc/loadavg")
-	fmt.Fprintf(w, "\n(ratio to %s); load %.1f", base, number(string(load)))
-	for _, m := range meshes {
-		fmt.Fprint(w, "\t", m.name())
-	}
-	for _, row := range t.rows {
-		fmt.Fprint(w, "\n", row)
-		for _, m := range meshes {
-			values := t.values[[2]string{row, m.name()}]
-			if values == nil {
-				fmt.Fprint(w, "\tfailed")
-				continue
-			}
-			fmt.Fprintf(w, "\t%.1f", median(values))
-			if divisors := t.values[[2]string{row, base}]; divisors != nil && median(divisors) > 0 && m.name() != base {
-				fmt.Fprintf(w, " (%.2f)", median(values)/median(divisors))
-			}
-			if len(values) > 1 {
-				fmt.Fprintf(w, " [%.1f, %.1f]", slices.Min(values), slices.Max(values))
-			}
-		}
-	}
-	fmt.Fprintln(w)
-	_ = w.Flush()
 }

@@ -18,13 +18,6 @@ func median(values []float64) float64 {
 	return (sorted[len(sorted)/2] + sorted[(len(sorted)-1)/2]) / 2
 }
 
-func mean(values []float64) (sum float64) {
-	for _, v := range values {
-		sum += v
-	}
-	return sum / float64(len(values))
-}
-
 // meter measures the CPU that changes cost some processes, beyond what they use when idle.
 type meter struct {
 	processes
@@ -46,18 +39,21 @@ func newMeter(b *testing.B, of processes, window time.Duration, idleWindows int)
 
 func (m meter) measure(b *testing.B, change func()) (ms, seconds float64) {
 	const quiet = 100 * time.Millisecond
-	before, begun := m.cpu(b), time.Now()
+	stop, begun := m.stopwatch(b), time.Now()
 	change()
 	time.Sleep(m.window - quiet - time.Since(begun))
 	m.settle(b, quiet)
-	return m.cpu(b) - before, time.Since(begun).Seconds()
+	return stop()
 }
 
-// costs returns the ms of each of n changes.
-func (m meter) costs(b *testing.B, n int, change func(turn int)) (all []float64) {
-	for turn := range n {
-		used, seconds := m.measure(b, func() { change(turn) })
-		all = append(all, used-seconds*median(m.idle))
-	}
-	return all
+// cost returns the ms of CPU that a change takes in its window.
+func (m meter) cost(b *testing.B, change func()) float64 {
+	used, seconds := m.measure(b, change)
+	return used - seconds*median(m.idle)
+}
+
+// stopwatch returns a function that gives the CPU time and the wall time since this call.
+func (all processes) stopwatch(b *testing.B) func() (ms, seconds float64) {
+	before, begun := all.cpu(b), time.Now()
+	return func() (float64, float64) { return all.cpu(b) - before, time.Since(begun).Seconds() }
 }

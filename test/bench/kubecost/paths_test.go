@@ -1,14 +1,13 @@
 package kubecost
 
 import (
-	"bufio"
-	"errors"
 	"fmt"
 	"io"
 	"net"
 	"net/http"
+	"os"
 	"slices"
-	"sync"
+	"testing"
 	"time"
 )
 
@@ -18,19 +17,25 @@ const declaredHTTP, undeclaredHTTP, declaredTCP, undeclaredTCP = 8080, 8081, 900
 const (
 	// A TCP client's first byte requests a reply of one of these sizes.
 	small, bulk           = 's', 'b'
-	smallBytes, bulkBytes = 256, 64 << 20
+	smallBytes, bulkBytes = 256, 1 << 20
 	// Zeros follow up to requestBytes, because Istio's inspectors would wait for them.
 	requestBytes = 16
 )
 
 var pathRows = []string{"tcp", "bulk", "http", "undeclared", "external"}
 
-// flow is one kind of traffic. A round calls send, which does units of work.
+// flow is one kind of traffic. A batch is some calls of send, each of which does some units of work.
 type flow struct {
-	row, name string
-	remote    bool
-	units     int
-	send      func() error
+	row, name    string
+	remote       bool
+	calls, units int
+	send         func() error
+}
+
+// dataPath is one mesh's proxies, with the gateway first, and the traffic through them.
+type dataPath struct {
+	processes
+	flows []flow
 }
 
 func pathService(c *cluster, name string, number, pods int) service {
@@ -44,8 +49,60 @@ func pathService(c *cluster, name string, number, pods int) service {
 	return s
 }
 
-// paths measures the CPU of all proxies together while a client sends one kind of traffic after another.
-func (t trial) paths(west *cluster) {
+// paths measures the CPU of all proxies of each mesh, while short batches of the same traffic alternate between the meshes.
+func (all trials) paths() {
+	b := all[0].B
+	outside, err := net.Listen("tcp4", fmt.Sprint(bridge, ":", declaredHTTP))
+	check(b, err)
+	all[0].serve(outside, true)
+	var paths []dataPath
+	everyone := processes{os.Getpid()} // which is the clients and the servers
+	for _, t := range all {
+		p := t.startPath(newCluster(b, t.east.etcd, "west", t.east.number+1))
+		paths, everyone = append(paths, p), append(everyone, p.processes...)
+	}
+	defer everyone.monopolize(b)()
+	for k, f := range paths[0].flows {
+		if !selected(f.row) {
+			continue
+		}
+		var before []float64
+		for _, p := range paths {
+			await(b, f.row+": "+f.name, p.flows[k].send)
+			before = append(before, p.gatewayBytes(b))
+		}
+		row := fmt.Sprintf("%s: proxies' CPU µs per %s", f.row, f.name)
+		all.alternate(*batches, func(i, _ int) { all[i].recordRepeating(paths[i].batch(b, paths[i].flows[k]), proxyTolerance, row) })
+		for i, p := range paths {
+			if each := (p.gatewayBytes(b) - before[i]) / float64(*batches*f.calls*f.units); (each > smallBytes) != f.remote {
+				b.Fatalf("%s: %s: the gateway of %s received %.0f bytes for each", f.row, f.name, all[i].mesh.name(), each)
+			}
+		}
+	}
+}
+
+func (p dataPath) gatewayBytes(b *testing.B) float64 {
+	return p.processes[:1].read(b, "net/dev", "eth0")
+}
+
+// batch returns the µs of CPU for each unit of a flow.
+func (p dataPath) batch(b *testing.B, f flow) float64 {
+	begun := time.Now()
+	send := func(calls int) (used float64) {
+		for range calls {
+			check(b, f.send())
+		}
+		time.Sleep(time.Millisecond) // for the proxies to close connections and write logs
+		return p.cpu(b)
+	}
+	warm := send(1 + f.calls/10)
+	used := send(f.calls) - warm
+	time.Sleep(time.Since(begun)) // the kernel throttles real-time processes that leave no time to others
+	return 1000 * used / float64(f.calls*f.units)
+}
+
+// startPath starts a mesh's proxies, and the servers behind them.
+func (t trial) startPath(west *cluster) dataPath {
 	client := pod{namespace: "front", app: "client", name: "client", ip: t.east.ip(10), labels: map[string]string{networkLabel: "east"}}
 	near, far, trio := pathService(t.east, "near", 2, 1), pathService(west, "far", 3, 1), pathService(west, "trio", 4, 3)
 	t.mesh.controlPlane(t.B, t.east)
@@ -60,55 +117,34 @@ func (t trial) paths(west *cluster) {
 			t.serve(listener, port < declaredTCP)
 		}
 	}
-	outside, err := net.Listen("tcp4", fmt.Sprint(bridge, ":", declaredHTTP))
-	check(t.B, err)
-	t.serve(outside, true)
-
 	at := func(address string, port int) caller {
-		return caller{client, fmt.Sprint(address, ":", port), near.host()}
+		return caller{t.B, client, fmt.Sprint(address, ":", port), near.host()}
 	}
-	await(t.B, "a request to an unused address follows its Host", at(t.east.ip(99), declaredHTTP).requests(1, 1, 1))
-	external, remoteHTTP := at(bridge, declaredHTTP), at(vips[0], declaredHTTP)
-	external.host, remoteHTTP.host = "www.example.com", far.host()
-	t.measurePaths(proxies, []flow{
-		{"tcp", "connection, one remote pod", true, 200, at(vips[0], declaredTCP).downloads(200, small)},
-		{"tcp", "connection, three remote pods", true, 200, at(vips[1], declaredTCP).downloads(200, small)},
-		{"tcp", "connection, local", false, 200, at(near.vip, declaredTCP).downloads(200, small)},
-		{"bulk", "MiB, remote, declared", true, 4 * bulkBytes >> 20, at(vips[0], declaredTCP).downloads(4, bulk)},
-		{"bulk", "MiB, remote, undeclared", true, 4 * bulkBytes >> 20, at(vips[0], undeclaredTCP).downloads(4, bulk)},
-		{"http", "request, remote, 1 connection", true, 2000, remoteHTTP.requests(1, 1, 2000)},
-		{"http", "request, remote, 16 connections", true, 4000, remoteHTTP.requests(16, 1, 250)},
-		{"undeclared", "request, local", false, 2000, at(near.vip, undeclaredHTTP).requests(1, 1, 2000)},
-		{"undeclared", "HTTP connection, local", false, 1000, at(near.vip, undeclaredHTTP).requests(1, 1000, 1)},
-		{"external", "request", false, 5000, external.requests(1, 1, 5000)},
-		{"external", "HTTP connection", false, 2000, external.requests(1, 2000, 1)},
-	})
-}
-
-// measurePaths fails unless the first proxy, which is the gateway, carries exactly the remote paths.
-func (t trial) measurePaths(proxies []*proxy, paths []flow) {
-	var all processes
-	for _, p := range proxies {
-		all = append(all, p.family()...)
+	unused := at(t.east.ip(99), declaredHTTP)
+	await(t.B, "a request to an unused address follows its Host", unused.once(unused.request))
+	external, remote, undeclared := at(bridge, declaredHTTP), at(vips[0], declaredHTTP), at(near.vip, undeclaredHTTP)
+	external.host, remote.host = "www.example.com", far.host()
+	p := dataPath{flows: []flow{
+		{"tcp", "connection, one remote pod", true, 4, 1, at(vips[0], declaredTCP).once(download(small))},
+		{"tcp", "connection, three remote pods", true, 6, 1, at(vips[1], declaredTCP).once(download(small))},
+		{"tcp", "connection, local", false, 4, 1, at(near.vip, declaredTCP).once(download(small))},
+		{"bulk", "MiB, remote, declared", true, 4, 1, at(vips[0], declaredTCP).kept(1, download(bulk))},
+		{"bulk", "MiB, remote, undeclared", true, 4, 1, at(vips[0], undeclaredTCP).kept(1, download(bulk))},
+		{"http", "request, remote, 1 connection", true, 20, 1, remote.kept(1, remote.request)},
+		{"http", "request, remote, 16 connections", true, 4, 16, remote.kept(16, remote.request)},
+		{"undeclared", "request, local", false, 20, 1, undeclared.kept(1, undeclared.request)},
+		{"undeclared", "HTTP connection, local", false, 10, 1, undeclared.once(undeclared.request)},
+		{"external", "request", false, 40, 1, external.kept(1, external.request)},
+		{"external", "HTTP connection", false, 20, 1, external.once(external.request)},
+	}}
+	for _, proxy := range proxies {
+		p.processes = append(p.processes, proxy.family()...)
 	}
-	paths = slices.DeleteFunc(paths, func(p flow) bool { return !selected(p.row) })
-	for _, p := range paths {
-		await(t.B, p.row+": "+p.name, p.send)
-	}
-	m := newMeter(t.B, all, time.Second, 3)
-	gatewayBytes := func() float64 { return all[:1].read(t.B, "net/dev", "eth0") }
-	for _, p := range paths {
-		before := gatewayBytes()
-		costs := m.costs(t.B, *rounds, func(int) { check(t.B, p.send()) })
-		if each := (gatewayBytes() - before) / float64(*rounds*p.units); (each > smallBytes) != p.remote {
-			t.Fatalf("%s: %s: the gateway received %.0f bytes for each", p.row, p.name, each)
-		}
-		t.record(1000*median(costs)/float64(p.units), "%s: proxies' CPU µs per %s", p.row, p.name)
-	}
+	return p
 }
 
 func (t trial) serve(listener net.Listener, isHTTP bool) {
-	reply := make([]byte, 1<<20)
+	reply := make([]byte, bulkBytes)
 	background(t.B, func() {
 		if isHTTP {
 			server := http.Server{Handler: http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { _, _ = w.Write(reply[:smallBytes]) })}
@@ -119,11 +155,9 @@ func (t trial) serve(listener net.Listener, isHTTP bool) {
 			go func() {
 				defer conn.Close()
 				kind := make([]byte, requestBytes)
-				_, err := io.ReadFull(conn, kind)
-				for left := replyBytes(kind[0]); left > 0 && err == nil; left -= len(reply) {
-					_, err = conn.Write(reply[:min(left, len(reply))])
+				for _, err := io.ReadFull(conn, kind); err == nil; _, err = io.ReadFull(conn, kind) { // the client closes first
+					_, _ = conn.Write(reply[:replyBytes(kind[0])]) // the next read fails too
 				}
-				_, _ = conn.Read(kind) // the client closes first
 			}()
 		}
 	})
@@ -135,62 +169,4 @@ func replyBytes(kind byte) int {
 		return bulkBytes
 	}
 	return smallBytes
-}
-
-type caller struct {
-	from          pod
-	address, host string
-}
-
-// each opens connections one after another.
-func (c caller) each(connections int, use func(net.Conn) error) error {
-	for range connections {
-		conn, err := c.from.dial("tcp", c.address)
-		if err != nil {
-			return err
-		}
-		if err := errors.Join(conn.SetDeadline(time.Now().Add(time.Minute)), use(conn), conn.Close()); err != nil {
-			return err
-		}
-	}
-	return nil
-}
-
-func (c caller) downloads(connections int, kind byte) func() error {
-	buffer := make([]byte, 1<<20)
-	return func() error {
-		return c.each(connections, func(conn net.Conn) error {
-			_, err := conn.Write(append([]byte{kind}, make([]byte, requestBytes-1)...))
-			for left := replyBytes(kind); left > 0 && err == nil; left -= len(buffer) {
-				_, err = io.ReadFull(conn, buffer[:min(left, len(buffer))])
-			}
-			return err
-		})
-	}
-}
-
-// requests has some clients at once, each of which sends some requests on each of its connections.
-func (c caller) requests(clients, connections, requests int) func() error {
-	use := func(conn net.Conn) error {
-		in := bufio.NewReader(conn)
-		for range requests {
-			if _, err := fmt.Fprintf(conn, "GET / HTTP/1.1\r\nHost: %s\r\n\r\n", c.host); err != nil {
-				return err
-			}
-			request, _ := http.NewRequest(http.MethodGet, "http://"+c.host, nil) // for bodyOf's error
-			if _, err := bodyOf(http.ReadResponse(in, request)); err != nil {
-				return err
-			}
-		}
-		return nil
-	}
-	return func() error {
-		var all sync.WaitGroup
-		errs := make([]error, clients)
-		for i := range errs {
-			all.Go(func() { errs[i] = c.each(connections, use) })
-		}
-		all.Wait()
-		return errors.Join(errs...)
-	}
 }

@@ -3,6 +3,7 @@ package kubecost
 import (
 	"bytes"
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"net"
@@ -184,7 +185,7 @@ func (p pod) run(b *testing.B, files map[string]string, prepare, command string,
 		write(b, filepath.Join(p.dir(), name), text)
 	}
 	write(b, p.dir()+"/start", prepare+"\nexec "+command)
-	return spawn(b, p.name, fmt.Sprintf("cd %s; exec nsenter --net=/run/netns/%s sh -e start", p.dir(), p.ip), env...)
+	return spawn(b, p.name+"-"+p.ip, fmt.Sprintf("cd %s; exec nsenter --net=/run/netns/%s sh -e start", p.dir(), p.ip), env...)
 }
 
 // inside opens a socket in a pod's network namespace.
@@ -227,6 +228,33 @@ func (all processes) cpu(b *testing.B) (ms float64) {
 		ms += float64(used.Nano()) / 1e6
 	}
 	return ms
+}
+
+// monopolize runs the processes on one CPU with real-time priority, until the result is called. No other work then interrupts them.
+func (all processes) monopolize(b *testing.B) (release func()) {
+	var allowed, one unix.CPUSet
+	check(b, unix.SchedGetaffinity(0, &allowed))
+	for cpu := 0; one.Count() == 0; cpu++ {
+		if allowed.IsSet(cpu) {
+			one.Set(cpu)
+		}
+	}
+	all.schedule(b, one, unix.SchedAttr{Policy: unix.SCHED_RR, Priority: 1})
+	return func() { all.schedule(b, allowed, unix.SchedAttr{Policy: unix.SCHED_NORMAL}) }
+}
+
+func (all processes) schedule(b *testing.B, cpus unix.CPUSet, policy unix.SchedAttr) {
+	for _, pid := range all {
+		threads, err := os.ReadDir(fmt.Sprintf("/proc/%d/task", pid))
+		check(b, err)
+		for _, thread := range threads {
+			id := int(number(thread.Name()))
+			err := errors.Join(unix.SchedSetaffinity(id, &cpus), unix.SchedSetAttr(id, &policy, 0))
+			if !errors.Is(err, unix.ESRCH) { // the thread has ended
+				check(b, err)
+			}
+		}
+	}
 }
 
 // read sums the number that follows a key in a file of each process.

@@ -17,10 +17,11 @@ func (t trial) headless() {
 	t.mesh.controlPlane(t.B, c)
 	client := pod{namespace: "front", app: "client", name: "client", ip: c.ip(10)}
 	m := newMeter(t.B, t.mesh.sidecar(t.B, c, client).family(), 2*time.Second, 3)
-	costs := m.costs(t.B, added, func(turn int) {
-		s := database("data", turn, 4)
-		c.store(t.B, c.pod(s.pods[3]), s.slice())
-	})
+	var costs []float64
+	for i := range added {
+		s := database("data", i, 4)
+		costs = append(costs, m.cost(t.B, func() { c.store(t.B, c.pod(s.pods[3]), s.slice()) }))
+	}
 	memory := m.mib(t.B, "RssAnon")
 	for i := range added {
 		t.expectTLS(client, database("data", i, 4).pods[3].ip+":5432")
