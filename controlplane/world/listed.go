@@ -145,6 +145,11 @@ func endpoint(service *mesh.Service, e *mesh.Listed, known *mesh.Workload, expec
 		w.SecondAddress = netip.Addr{}
 	}
 	w.Address, w.Ready, w.Unready, w.Down = e.Address, e.Ready, e.Unready, nil
+	// A pod changes just before its EndpointSlice. Until then its instance must equal the last one, or every client would wake twice.
+	w.Failed = w.Failed && (!e.Ready || e.Unready)
+	if known != nil && serves(known, service, e) {
+		return &w
+	}
 	if w.Ports = maps.Clone(w.Ports); w.Ports == nil {
 		w.Ports = map[string]uint32{}
 	}

@@ -77,3 +77,23 @@ func TestListed(t *testing.T) {
 		t.Error("something is left of a service that is gone")
 	}
 }
+
+func TestPodChangeBeforeItsSliceLeavesTheBackends(t *testing.T) {
+	name, pod := mesh.ServiceName{Namespace: "shop", Name: "web"}, mesh.WorkloadName{Namespace: "shop", Name: "one"}
+	address, labels := netip.MustParseAddr("10.0.0.1"), map[string]string{"app": "web"}
+	slice := func(ready bool) mesh.Update {
+		e := mesh.Listed{Workload: pod, Address: address, Ports: map[string]uint32{"http": 8080}, Ready: ready}
+		return mesh.SetEndpoints{Service: name, Endpoints: []mesh.Listed{e}}
+	}
+	service := &mesh.Service{Name: name, Selector: labels, Listed: true, Ports: []mesh.Port{{Name: "http", Number: 80, TargetPort: 8080}}}
+	ready := Folded{}.Apply(mesh.SetObject{Name: mesh.ObjectName{Kind: config.KindService, Namespace: "shop", Name: "web"}, Value: service},
+		mesh.SetWorkload{Workload: &mesh.Workload{Name: pod, Address: address, Labels: labels, Ready: true}}, slice(true))
+
+	failed := ready.Apply(mesh.SetHealth{Name: pod, Failed: true})
+	if failed.Snapshot().Backends.At(name) != ready.Snapshot().Backends.At(name) {
+		t.Error("the backends changed before the slice did")
+	}
+	if w := failed.Apply(slice(false)).Snapshot().Backends.At(name).Instances[0]; w.Ready || !w.Failed {
+		t.Errorf("after the slice, the instance is %+v; want it unready and failed", w)
+	}
+}
