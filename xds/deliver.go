@@ -377,7 +377,10 @@ func (s *Session) warm(clusters []Resource) {
 
 func (s *Session) send(sub *subscription, resources []Resource, removed []string) Response {
 	s.nonce++
-	f := &flight{nonce: strconv.FormatUint(s.nonce, 36), sent: resources, since: never, left: never}
+	f := &flight{nonce: strconv.FormatUint(s.nonce, 36), sent: make([]revision, len(resources)), since: never, left: never}
+	for i, r := range resources {
+		f.sent[i] = revision{r.Name, r.Version}
+	}
 	sub.inFlight, sub.owes = f, false
 	return Response{
 		TypeURL:   sub.typeURL,

@@ -2,7 +2,6 @@ package xds
 
 import (
 	"bytes"
-	"slices"
 
 	"google.golang.org/protobuf/proto"
 )
@@ -36,7 +35,7 @@ func (s *Session) settleExpected() {
 	for name := range s.expected {
 		_, waits := listeners.dirty[name]
 		if f := listeners.inFlight; !waits && f != nil {
-			waits = slices.ContainsFunc(f.sent, func(r Resource) bool { return r.Name == name })
+			waits = f.has(name)
 		}
 		if !waits && listeners.suspect[name] == "" {
 			delete(s.expected, name)

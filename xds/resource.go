@@ -4,6 +4,8 @@ import (
 	"crypto/sha256"
 	"encoding/hex"
 	"fmt"
+	"unique"
+	"unsafe"
 
 	"google.golang.org/protobuf/encoding/protowire"
 	"google.golang.org/protobuf/proto"
@@ -23,6 +25,8 @@ type Resource struct {
 	Composite bool
 	internal  bool   // see isInternalListener
 	wire      []byte // see Wire; nil: not encoded yet
+	// shared keeps wire available to other calls of Shared.
+	shared unique.Handle[string]
 }
 
 // New packs a message as a resource. The error is the encoder's: invalid UTF-8 in a string field.
@@ -49,6 +53,16 @@ func Encoded(name string, message protoreflect.FullName, value []byte) Resource 
 	}
 	r.wire, r.Body.Value = r.encode()
 	return r
+}
+
+// Shared returns r with bytes that it shares with every equal result that is still in use.
+func (r *Resource) Shared() Resource {
+	out, value := *r, r.Body.GetValue()
+	out.shared = unique.Make(string(r.Wire()))
+	out.wire = unsafe.Slice(unsafe.StringData(out.shared.Value()), r.size()) //nolint:gosec // nobody changes a resource's bytes
+	end := len(out.wire) - sizeField(fieldName, len(r.Name))
+	out.Body = &anypb.Any{TypeUrl: r.Body.GetTypeUrl(), Value: out.wire[end-len(value) : end : end]}
+	return out
 }
 
 // Fields of the messages that [Resource.Wire] is made of.

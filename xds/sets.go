@@ -11,9 +11,10 @@ import (
 
 // set holds the resources of one type. One without a Body stands for none: it hides what a part below has of that name.
 type set struct {
-	of     immutable.Map[string, Resource]
-	sum    checksum
-	hidden int // of those in it, how many stand for none
+	typeURL string
+	of      immutable.Map[string, Resource]
+	sum     checksum
+	hidden  int // of those in it, how many stand for none
 }
 
 // count takes a resource in (1) or out (-1).
@@ -47,7 +48,7 @@ type sets []*set
 func (s State) of(typeURL string) sets {
 	out := make(sets, len(s.parts))
 	for i, p := range s.parts {
-		out[i] = p[typeURL]
+		out[i] = p.of(typeURL)
 	}
 	return out
 }
@@ -58,7 +59,7 @@ func (s sets) are(of State, typeURL string) bool {
 		return false
 	}
 	for i, p := range of.parts {
-		if s[i] != p[typeURL] {
+		if s[i] != p.of(typeURL) {
 			return false
 		}
 	}

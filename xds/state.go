@@ -13,8 +13,18 @@ import (
 	"slices"
 )
 
-// part is a set of each type.
-type part map[string]*set
+// part is a set of each type. There are few types, so a search costs less than hashing a type URL.
+type part []*set
+
+// of returns the set of a type, or nil.
+func (p part) of(typeURL string) *set {
+	for _, s := range p {
+		if s.typeURL == typeURL {
+			return s
+		}
+	}
+	return nil
+}
 
 // State is everything one client may see, by type URL and name. It is immutable: With and Apply return another State
 // that shares what did not change, and [Union] one that shares all its parts. The zero State is empty.
@@ -65,14 +75,14 @@ func (s State) With(typeURL string, resources map[string]Resource) State {
 func (s State) Apply(typeURL string, put []Resource, remove []string) State {
 	top := len(s.parts) - 1
 	var old set
-	if top >= 0 && s.parts[top][typeURL] != nil {
-		old = *s.parts[top][typeURL]
+	if top >= 0 && s.parts[top].of(typeURL) != nil {
+		old = *s.parts[top].of(typeURL)
 	}
 	gone := make(map[string]bool, len(remove))
 	for _, name := range remove {
 		gone[name] = true
 	}
-	edit, next := old.of.Edit(), set{sum: old.sum, hidden: old.hidden}
+	edit, next := old.of.Edit(), set{typeURL: typeURL, sum: old.sum, hidden: old.hidden}
 	replace := func(r Resource) {
 		if had, ok := edit.Get(r.Name); ok {
 			if had.Version == r.Version && (had.Body == nil) == (r.Body == nil) {
@@ -99,17 +109,17 @@ func (s State) Apply(typeURL string, put []Resource, remove []string) State {
 	if next.of = edit.Map(); next.of.Same(old.of) {
 		return s
 	}
-	return s.replaceTop(typeURL, next)
+	return s.replaceTop(next)
 }
 
-func (s State) replaceTop(typeURL string, next set) State {
+func (s State) replaceTop(next set) State {
 	top := len(s.parts) - 1
-	changed := part{}
+	var changed part
 	if top >= 0 {
-		maps.Copy(changed, s.parts[top])
+		changed = slices.DeleteFunc(slices.Clone(s.parts[top]), func(old *set) bool { return old.typeURL == next.typeURL })
 	}
-	if changed[typeURL] = &next; next.of.Len() == 0 {
-		delete(changed, typeURL)
+	if next.of.Len() > 0 {
+		changed = append(changed, &next)
 	}
 	if len(changed) == 0 && top <= 0 {
 		return State{}
@@ -121,7 +131,7 @@ func (s State) replaceTop(typeURL string, next set) State {
 // Get returns one resource.
 func (s State) Get(typeURL, name string) (Resource, bool) {
 	for _, p := range slices.Backward(s.parts) {
-		if of := p[typeURL]; of != nil {
+		if of := p.of(typeURL); of != nil {
 			if r, ok := of.of.Get(name); ok {
 				return *r, r.Body != nil
 			}
@@ -149,8 +159,8 @@ func (s State) All(typeURL string) iter.Seq[Resource] { return s.of(typeURL).eac
 func (s State) Types() []string {
 	found := map[string]bool{}
 	for _, p := range s.parts {
-		for t := range p {
-			found[t] = true
+		for _, of := range p {
+			found[of.typeURL] = true
 		}
 	}
 	return slices.DeleteFunc(slices.Sorted(maps.Keys(found)), func(t string) bool {
@@ -173,7 +183,7 @@ func Diff(old, new State, typeURL string) (changed, removed []string) {
 
 func (s State) at(i int, typeURL string) *set {
 	if i < len(s.parts) {
-		return s.parts[i][typeURL]
+		return s.parts[i].of(typeURL)
 	}
 	return nil
 }

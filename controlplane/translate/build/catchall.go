@@ -140,7 +140,7 @@ func (p Plan) selectCatchAll(s *Selection, namespace string, demand *Demand, loa
 	v.allHeadless = !v.headless || demand.AllHeadless || p.seen.Mesh != nil && p.seen.Mesh.LoadAllHosts
 	next, c := selectedCatchAll{shared: p.catchAlls(s.own.rest), variant: v, except: s.except}, &s.catchAll
 	if s.headless = nil; v.headless && len(next.shared.dialled.Ports) > 0 {
-		s.headless = p.headlessFor(&s.own, namespace, demand, next.shared.hosts)
+		s.headless = p.headlessFor(s, namespace, next.shared.hosts)
 		next.pods = p.podsOf(s.headless)
 	}
 	if c.shared != next.shared || c.variant != v || !slices.Equal(c.except, next.except) || !slices.Equal(c.pods, next.pods) {
@@ -179,14 +179,12 @@ func (p Plan) translateCatchAll(from catchAll, c *selectedCatchAll) (out []resou
 
 // headlessFor returns the headless Services that a sidecar has requested, that its Sidecar names, or that select it, sorted.
 // The members of a StatefulSet therefore need no control plane to reach each other.
-func (p Plan) headlessFor(own *Own, namespace string, demand *Demand, all map[mesh.ServiceName]mesh.Host) (out []mesh.Host) {
+func (p Plan) headlessFor(s *Selection, namespace string, all map[mesh.ServiceName]mesh.Host) []mesh.Host {
+	own, out := &s.own, slices.Clone(s.requestedHeadless)
 	add := func(name mesh.Host) {
-		if b := p.hosts.At(name); b != nil && isHeadless(b.host) {
+		if p.hasHeadless(name) {
 			out = append(out, name)
 		}
-	}
-	for key := range demand.Keys {
-		add(mesh.Host(key))
 	}
 	if scope := p.self.Scope(own.view); scope.PreloadsAny() {
 		for service, host := range all {
@@ -202,6 +200,21 @@ func (p Plan) headlessFor(own *Own, namespace string, demand *Demand, all map[me
 	}
 	slices.Sort(out)
 	return slices.Compact(out)
+}
+
+// requestedHeadless returns the headless Services among the keys of a demand.
+func (p Plan) requestedHeadless(demand *Demand) (out []mesh.Host) {
+	for key := range demand.Keys {
+		if p.hasHeadless(mesh.Host(key)) {
+			out = append(out, mesh.Host(key))
+		}
+	}
+	return out
+}
+
+func (p Plan) hasHeadless(name mesh.Host) bool {
+	b := p.hosts.At(name)
+	return b != nil && isHeadless(b.host)
 }
 
 // podsOf returns the addresses of headless Services, sorted.

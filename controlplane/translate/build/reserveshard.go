@@ -72,7 +72,8 @@ func withTargets(h *translate.Host) []mesh.Host {
 func (p Plan) loadsLater(h *translate.Host, view string) bool {
 	namespace, _, _ := strings.Cut(view, "/")
 	h = h.In(view)
-	return isHeadless(h) || h.Sees(view) && !p.self.Scope(view).Preloads(namespace, h.Service.Namespace, h.Name, h.Service.LocalHost())
+	scope := p.self.Scope(view)
+	return isHeadless(h) || h.Sees(view) && (scope == nil || !scope.Preloads(namespace, h.Service.Namespace, h.Name, h.Service.LocalHost()))
 }
 
 // resourceFor returns the shard for one sidecar, or nil if it is empty.

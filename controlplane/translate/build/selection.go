@@ -51,6 +51,8 @@ type Selection struct {
 	topics   []string
 	headless []mesh.Host
 	catchAll selectedCatchAll
+	// requestedHeadless is [Plan.requestedHeadless], which a change of endpoints leaves as it is.
+	requestedHeadless []mesh.Host
 }
 
 // NewSelection returns the first argument for [Plan.Select] of a proxy that has announced features.
@@ -114,7 +116,7 @@ func (p Plan) Select(id mesh.ProxyID, demand *Demand, had Selection) (xds.State,
 	case demand == nil:
 		return xds.Union(p.allFor(&own), p.catchAlls(own.rest).plain()), Selection{own: own, takesAll: true}
 	case !demand.Guarded:
-		s = Selection{own: own, takesAll: true, catchAll: had.catchAll}
+		s = Selection{own: own, takesAll: true, catchAll: had.catchAll, requestedHeadless: p.requestedHeadless(demand)}
 		catchAll := p.selectCatchAll(&s, id.Namespace, demand, false)
 		return xds.Union(p.allFor(&own), catchAll), s
 	}
@@ -122,6 +124,7 @@ func (p Plan) Select(id mesh.ProxyID, demand *Demand, had Selection) (xds.State,
 	reselected := s.preload(id.Namespace, had) || s.affected(had) || s.shortNamesChanged(had)
 	if reselected {
 		s.reselect(p, had)
+		s.requestedHeadless = p.requestedHeadless(demand)
 	} else {
 		s.renewEndpoints(p)
 	}
