@@ -117,6 +117,9 @@ func serve(ctx context.Context, c Config, p platform.Platform) (err error) {
 	parts := []platform.Part{platform.AnyReplica(r.owner.Run), platform.AnyReplica(r.platform.Watch), platform.AnyReplica(r.server.Run)}
 	r.vault = vault.New(c.RootKey.Vault)
 	parts = append(parts, platform.AnyReplica(r.renewVaultToken))
+	if c.Loaded != nil {
+		parts = append(parts, platform.AnyReplica(r.reportLoaded))
+	}
 	if serving.Replicas == nil {
 		return platform.Run(ctx, r.platform, append(parts, platform.LeaderOnly(r.lead))...)
 	}
@@ -129,6 +132,19 @@ func serve(ctx context.Context, c Config, p platform.Platform) (err error) {
 		parts = append(parts, platform.AnyReplica(r.forwarder.Run))
 	}
 	return r.runReplicated(ctx, parts)
+}
+
+// reportLoaded calls Config.Loaded.
+func (r *process) reportLoaded(ctx context.Context) error {
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	for range r.state.Watch(ctx) {
+		if r.state.Snapshot().Ready {
+			r.Loaded()
+			break
+		}
+	}
+	return nil
 }
 
 // clusterName is empty while the cluster is in no federation.

@@ -43,6 +43,8 @@ type Config struct {
 	GatewayUser string
 	// Ready, if set, is called once the admin API and the server for proxies accept connections.
 	Ready func()
+	// Loaded, if set, is called once the state is complete.
+	Loaded func()
 	// ObserveListen is a host:port at which programs elsewhere read telemetry, with certificates of their own; empty: nowhere.
 	ObserveListen string
 	// AdminListen is a host:port for the admin API and the metrics API, for clients with an admin credential; empty: none.

@@ -77,6 +77,9 @@ Unless GOMEMLIMIT is set, the Go runtime's soft memory limit is 90% of the cgrou
 			}
 			config.Log = loglevel.New(os.Stderr, level).Logger("controlplane")
 			limitMemory(cmd.Context(), memlimit.FromCgroup, config.Log)
+			if !inside.WebhookOnly {
+				config.Loaded = collectLess(debug.SetGCPercent)
+			}
 			config.Ready = func() { notifySystemd(config.Log) }
 			return controlplane.Run(cmd.Context(), config)
 		},

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"log/slog"
+	"os"
 	"time"
 
 	"github.com/KimMachineGun/automemlimit/memlimit"
@@ -16,6 +17,18 @@ const (
 	// memoryRefresh is how often the cgroup's limit is read again, because Kubernetes can resize a running pod.
 	memoryRefresh = time.Minute
 )
+
+// loadingGrowth replaces growth until the state is complete. The heap is still small then, and most of what is read is garbage at once.
+const loadingGrowth = 150
+
+// collectLess sets loadingGrowth unless GOGC is set, and returns the function that ends it, or nil.
+func collectLess(setGrowth func(percent int) int) (end func()) {
+	if os.Getenv("GOGC") != "" {
+		return nil
+	}
+	before := setGrowth(loadingGrowth)
+	return func() { setGrowth(before) }
+}
 
 // limitMemory derives the Go runtime's soft memory limit from the cgroup's limit until ctx ends. It does nothing if
 // GOMEMLIMIT is set.

@@ -37,3 +37,24 @@ func TestLimitMemory(t *testing.T) {
 		})
 	}
 }
+
+func TestCollectLess(t *testing.T) {
+	percent := growth
+	set := func(next int) (before int) {
+		before, percent = percent, next
+		return before
+	}
+	t.Setenv("GOGC", "80")
+	if collectLess(set) != nil || percent != growth {
+		t.Errorf("with GOGC set, the growth became %d", percent)
+	}
+	t.Setenv("GOGC", "")
+	end := collectLess(set)
+	if percent != loadingGrowth {
+		t.Errorf("while loading, the growth is %d", percent)
+	}
+	end()
+	if percent != growth {
+		t.Errorf("after loading, the growth is %d", percent)
+	}
+}

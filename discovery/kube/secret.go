@@ -11,6 +11,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"sync"
 
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
@@ -105,11 +106,16 @@ func fileOf(first *corev1.Secret, all map[string]*corev1.Secret) ([]byte, error)
 
 func pack(data []byte) []byte {
 	var out bytes.Buffer
-	w := gzip.NewWriter(&out)
+	w := compressors.Get().(*gzip.Writer)
+	defer compressors.Put(w)
+	w.Reset(&out)
 	_, _ = w.Write(data) // a buffer takes everything
 	_ = w.Close()
 	return out.Bytes()
 }
+
+// compressors are reused, because each takes about 1 MB.
+var compressors = sync.Pool{New: func() any { return gzip.NewWriter(nil) }}
 
 func unpack(data []byte) ([]byte, error) {
 	r, err := gzip.NewReader(bytes.NewReader(data))

@@ -1,7 +1,7 @@
 package kube
 
 import (
-	"fmt"
+	"hash/maphash"
 	"maps"
 
 	"isthmus.dev/isthmus/mesh"
@@ -13,25 +13,31 @@ const maxShared = 1 << 13
 // shared keeps once what many pods say alike: those of one Deployment differ in hardly more than name and address. Nobody changes what it gives.
 type shared struct {
 	words  map[string]string
-	labels map[string]map[string]string
-	ports  map[string]map[string]uint32
+	labels map[uint64]map[string]string
+	ports  map[uint64]map[string]uint32
 }
 
 // once is the first value that came with a key.
-func once[V any](table *map[string]V, key string, value V) V {
+func once[K comparable, V any](table *map[K]V, key K, value V) V {
 	if first, ok := (*table)[key]; ok {
 		return first
 	}
 	if *table == nil || len(*table) == maxShared {
-		*table = map[string]V{}
+		*table = map[K]V{}
 	}
 	(*table)[key] = value
 	return value
 }
 
+var sharedSeed = maphash.MakeSeed()
+
 // alike is a map that is equal to m.
-func alike[V comparable](table *map[string]map[string]V, m map[string]V) map[string]V {
-	if first := once(table, fmt.Sprint(m), m); len(m) > 0 && maps.Equal(first, m) {
+func alike[V comparable](table *map[uint64]map[string]V, m map[string]V) map[string]V {
+	var sum uint64
+	for key, value := range m {
+		sum += maphash.String(sharedSeed, key) * (maphash.Comparable(sharedSeed, value) | 1)
+	}
+	if first := once(table, sum, m); len(m) > 0 && maps.Equal(first, m) {
 		return first
 	}
 	return m

@@ -33,6 +33,7 @@ func (c Config) connect() (*rest.Config, error) {
 			return nil, hint.Wrap(fmt.Errorf("find the API server: %w", err), "--kubernetes works only inside a Kubernetes pod; omit it elsewhere")
 		}
 		connection.UserAgent, connection.QPS = "isthmus-controlplane", -1
+		connection.DisableCompression = true // inside a cluster, gzip costs both ends more than it saves
 		return connection, nil
 	}
 	rules := clientcmd.NewDefaultClientConfigLoadingRules()
