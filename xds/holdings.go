@@ -3,6 +3,7 @@ package xds
 import (
 	"iter"
 	"maps"
+	"slices"
 
 	"isthmus.dev/isthmus/internal/immutable"
 )
@@ -187,7 +188,7 @@ const few = 16
 // rest makes now the base if that is just what the client has. It looks at what differs only; freed says that much was
 // kept before.
 func (h *holdings) rest(now sets) (freed bool) {
-	if h.loading() {
+	if h.loading() || !h.large && len(h.over) == 0 && slices.Equal(h.base, now) {
 		return false
 	}
 	changed, removed := diff(h.base, now)

@@ -88,7 +88,8 @@ func (s *shard) resourceFor(w *mesh.Workload, view string) *resource {
 	if r, known := s.byClient[client]; known {
 		return r
 	}
-	var own, common []mesh.Host
+	var own []mesh.Host
+	common := make([]mesh.Host, 0, len(s.hosts))
 	for _, name := range s.hosts {
 		h := p.hosts.At(name).host
 		if !p.loadsLater(h, view) {
@@ -101,7 +102,11 @@ func (s *shard) resourceFor(w *mesh.Workload, view string) *resource {
 		}
 	}
 	key, packs := s.packs(own, common, sight{view, w.Zone}, chosen)
-	if len(slices.Concat(packs...)) > maxShardBytes {
+	size := 0
+	for _, pack := range packs {
+		size += len(pack)
+	}
+	if size > maxShardBytes {
 		inMesh := func(name mesh.Host) bool { return p.index.outside.At(name) == nil }
 		own, common = slices.DeleteFunc(own, inMesh), slices.DeleteFunc(common, inMesh)
 		key, packs = s.packs(own, common, sight{view, w.Zone}, chosen)
@@ -115,7 +120,11 @@ func (s *shard) resourceFor(w *mesh.Workload, view string) *resource {
 
 // packs returns those of one resource, and a key that identifies their content.
 func (s *shard) packs(own, common []mesh.Host, from sight, chosen map[mesh.Host]*forSome) (key string, packs [][]byte) {
-	key = fmt.Sprint(from.zone, common)
+	text := []byte(from.zone)
+	for _, name := range common {
+		text = append(append(text, ' '), name...)
+	}
+	key = string(text) + "\n"
 	if s.common[key] == nil {
 		s.common[key] = s.plan.pack(common, sight{zone: from.zone}, nil)
 	}

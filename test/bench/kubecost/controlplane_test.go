@@ -20,8 +20,8 @@ import (
 const (
 	// changeWindow includes Istio's debounce of 100 ms.
 	changeWindow = 300 * time.Millisecond
-	// idlePeriod is a multiple of the intervals of most periodic work.
-	idlePeriod = 30 * time.Second
+	// idlePeriod is a multiple of the intervals of most periodic work. The median of several omits what connecting has left to do.
+	idlePeriod, idlePeriods = 10 * time.Second, 7
 )
 
 // usedBy returns the hosts that the pods of a namespace use: one that all use, and ten of the next namespace.
@@ -98,7 +98,7 @@ type fleet struct {
 	plane   processes
 	meter   meter
 	proxies []*simulated
-	// millicores is the mean use without changes, with periodic work.
+	// millicores is the use without changes, with periodic work.
 	millicores float64
 
 	mu       sync.Mutex // guards expected, and the state of each proxy
@@ -166,11 +166,17 @@ func (each fleets) grow(n int) {
 	for _, f := range each.all {
 		f.grow(n)
 	}
-	stops := each.stopwatches()
-	time.Sleep(idlePeriod)
+	idle := make([][]float64, len(each.all))
+	for range idlePeriods {
+		stops := each.stopwatches()
+		time.Sleep(idlePeriod)
+		for i, stop := range stops {
+			used, seconds := stop()
+			idle[i] = append(idle[i], used/seconds)
+		}
+	}
 	for i, f := range each.all {
-		used, seconds := stops[i]()
-		f.millicores = used / seconds
+		f.millicores = median(idle[i])
 		f.record(f.millicores, "idle: %d Services, %d proxies: millicores", f.east.services, n)
 	}
 }
