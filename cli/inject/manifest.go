@@ -204,8 +204,13 @@ func into(object map[string]any, edit editor) (*Result, error) {
 	} else if decision.Skipped != "" {
 		return nil, hint.Wrap(fmt.Errorf("%s has two proxies: %s", out.Object, decision.Skipped), "inject only one mesh's proxy into the original manifest")
 	}
-	if _, err := inject.Apply(template, decision.Patch); err != nil {
+	changed, err := inject.Apply(text, decision.Patch)
+	if err != nil {
 		return nil, fmt.Errorf("%s: %w", out.Object, err)
+	}
+	clear(template)
+	for field, value := range changed {
+		template[field] = value
 	}
 	return out, nil
 }

@@ -41,7 +41,7 @@ type workload struct {
 	gateway     bool
 	// relabel is the label that moves a workload that does not follow its namespace; empty if it needs none.
 	relabel struct{ key, value string }
-	// moved is the injected pod, as [inject.Apply] returns it, or empty if nothing will read it; nil if the workload gets no proxy.
+	// moved is the result of patchedSpec, or empty if nothing will read it; nil if the workload gets no proxy.
 	moved fields
 }
 
@@ -227,7 +227,7 @@ func (p *planner) move(w *workload, injector inject.Config, namespace inject.Nam
 	if err == nil && decision.Skipped == "" {
 		w.moved = fields{}
 		if p.hasPods() {
-			w.moved, err = inject.Apply(request.Pod, decision.Patch)
+			w.moved, err = patchedSpec(encoded(request.Pod), decision.Patch)
 		}
 	}
 	switch level := namespace.Labels["pod-security.kubernetes.io/enforce"]; {
@@ -260,6 +260,21 @@ func (p *planner) losesProxy(w *workload, why string) {
 	} else if n := p.namespaces[w.namespace]; n != nil && n.relabel {
 		p.Skipped = append(p.Skipped, w.id())
 	}
+}
+
+// patchedSpec returns a pod with only its spec. The spec's fields stay JSON, which takes much less memory than maps.
+func patchedSpec(pod []byte, patch []inject.Operation) (fields, error) {
+	changed, err := inject.Apply(pod, patch)
+	if err != nil {
+		return nil, err
+	}
+	var values map[string]json.RawMessage
+	err = json.Unmarshal(changed["spec"], &values)
+	spec := fields{}
+	for name, value := range values {
+		spec[name] = value
+	}
+	return fields{"spec": spec}, err
 }
 
 // labelIndex finds workloads by a selector without visiting the others. A key is a namespace, a label and its value.

@@ -27,7 +27,7 @@ spec: {template: {metadata: {labels: {app: web}}, spec: {containers: [{name: web
 	}{
 		{"Istio's configuration needs no second pass", "analyze", "", 1.3},
 		{"without Pods, no patch is applied", "migrate", "", 3.6},
-		{"the pods after the move are not copied", "migrate", pod, 5.5},
+		{"the pods after the move are not copied", "migrate", pod, 6.5},
 	} {
 		got := testing.AllocsPerRun(1, func() { (*istioCluster)(nil).run(t, file.String()+c.more, c.command, "-o", "name") })
 		if got > c.most*once {

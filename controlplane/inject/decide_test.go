@@ -61,19 +61,12 @@ func patched(t *testing.T, document []byte, operations []Operation) []byte {
 	if err != nil {
 		t.Fatal(err)
 	}
-	applied, err := Apply(json.RawMessage(document), operations)
-	if err != nil {
-		t.Fatalf("Apply: %v\n%s", err, text)
-	}
 	patch, err := jsonpatch.DecodePatch(text)
 	if err == nil {
 		document, err = patch.Apply(document)
 	}
 	if err != nil {
 		t.Fatalf("%v\n%s", err, text)
-	}
-	if ours, _ := json.Marshal(applied); !jsonpatch.Equal(ours, document) {
-		t.Errorf("Apply gives\n%s\nbut the API server's library gives\n%s\nfor %s", ours, document, text)
 	}
 	return document
 }

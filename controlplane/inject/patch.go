@@ -1,15 +1,15 @@
 package inject
 
 import (
+	"encoding/json"
 	"fmt"
 	"iter"
 	"reflect"
 	"slices"
-	"strconv"
 	"strings"
 
+	jsonpatch "gopkg.in/evanphx/json-patch.v4"
 	corev1 "k8s.io/api/core/v1"
-	"k8s.io/apimachinery/pkg/util/json"
 
 	"isthmus.dev/isthmus/mesh"
 )
@@ -102,67 +102,19 @@ func isInjected(c corev1.Container) bool {
 	return c.Name == mesh.SidecarContainer || c.Name == initContainer
 }
 
-// Apply returns a pod as decoded JSON, changed by the patch of a [Decision]. It changes a map in place. The values that it adds
-// keep their Go types, which are smaller than maps, and must be encoded as JSON to be read.
-func Apply(pod any, patch []Operation) (map[string]any, error) {
-	out, _ := asTree(pod).(map[string]any)
-	for _, o := range patch {
-		ok := true
-		if o.Op == "move" {
-			_, o.Value, ok = edit(out, o.From, "remove", nil)
-		}
-		if _, _, done := edit(out, o.Path, o.Op, o.Value); !ok || !done {
-			return nil, fmt.Errorf("%s operation does not apply: doc is missing path: %q: missing value", o.Op, o.Path)
-		}
+// Apply returns the top-level fields of a pod, which is JSON, as the patch of a [Decision] changes them.
+func Apply(pod []byte, operations []Operation) (fields map[string]json.RawMessage, err error) {
+	text, err := json.Marshal(operations)
+	if err != nil {
+		return nil, err
 	}
-	return out, nil
-}
-
-// edit removes the value at a JSON pointer, or for any other op adds one. ok is false if the pointer leads nowhere.
-func edit(node any, pointer, op string, value any) (edited, removed any, ok bool) {
-	key, _, nested := strings.Cut(pointer[1:], "/")
-	rest := pointer[1+len(key):]
-	switch n := asTree(node).(type) {
-	case map[string]any:
-		key = strings.ReplaceAll(strings.ReplaceAll(key, "~1", "/"), "~0", "~")
-		switch old, exists := n[key]; {
-		case nested:
-			n[key], removed, ok = edit(old, rest, op, value)
-		case op == "remove":
-			delete(n, key)
-			removed, ok = old, exists
-		default:
-			n[key], ok = value, true
-		}
-		return n, removed, ok
-	case []any:
-		i, err := strconv.Atoi(key)
-		if key == "-" {
-			i, err = len(n), nil
-		}
-		switch {
-		case err != nil || i < 0 || i > len(n):
-		case !nested && op != "remove":
-			n, ok = slices.Insert(n, i, value), true
-		case i == len(n):
-		case nested:
-			n[i], removed, ok = edit(n[i], rest, op, value)
-		default:
-			removed, ok = n[i], true
-			n = slices.Delete(n, i, i+1)
-		}
-		return n, removed, ok
+	patch, err := jsonpatch.DecodePatch(text)
+	if err != nil {
+		return nil, err
 	}
-	return node, nil, false
-}
-
-// asTree converts a Go value to decoded JSON, unless it is a map or a list of that form.
-func asTree(value any) (out any) {
-	switch value.(type) {
-	case map[string]any, []any:
-		return value
+	if text, err = patch.Apply(pod); err != nil {
+		return nil, err
 	}
-	text, _ := json.Marshal(value) // Kubernetes' types always encode
-	_ = json.Unmarshal(text, &out)
-	return out
+	err = json.Unmarshal(text, &fields)
+	return fields, err
 }
