@@ -64,6 +64,7 @@ func (p *publisher) rewrites() []namedRewrite {
 		// Only the agent knows whether the application listens.
 		{"deadport", p.cfg.DeadPorts},
 		// Fills in socket paths, copies wildcard hosts for their names, and sends undeclared ports through the relay.
+		// Withholds the listeners and routes of a ServiceEntry until Envoy has resolved an endpoint.
 		// Only the agent knows its sockets and IP families, the workload's resolved names, and the ports that Envoy already inspects.
 		{"ondemand", p.cfg.Demand},
 		// Adds the TLS Secrets that a gateway reads itself.

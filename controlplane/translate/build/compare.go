@@ -5,7 +5,9 @@ import (
 	"iter"
 	"maps"
 	"slices"
+	"strings"
 
+	"isthmus.dev/isthmus/config"
 	"isthmus.dev/isthmus/controlplane/translate"
 	"isthmus.dev/isthmus/controlplane/world"
 	"isthmus.dev/isthmus/internal/immutable"
@@ -25,6 +27,8 @@ type Comparison struct {
 	labelled [2]immutable.Map[mesh.Host, built]
 	// policies are those that only one of the plans has, by namespace.
 	policies map[string][]*rule.Access
+	// views, unless empty, are those of the only sidecars that can differ.
+	views []string
 }
 
 // Compare returns the comparison of two plans that serve proxies. It is cheap if after is a step from before.
@@ -47,14 +51,37 @@ func Compare(before, after Plan) Comparison {
 			}
 		}
 	}
-	before, after = before.withPlaced(reshaped), after.withPlaced(reshaped)
+	views := rescoped(before.seen, after.seen)
+	before, after = before.withPlaced(reshaped, views...), after.withPlaced(reshaped, views...)
 	outbound := !before.layers.sameListeners(after.layers) || !before.addressLayers.sameListeners(after.addressLayers) ||
 		labelled[0].Len()+labelled[1].Len() > 0 || before.ranged != after.ranged || before.seen.Scopes != after.seen.Scopes ||
 		catchAllOf(before.seen) != catchAllOf(after.seen)
 	if outbound && relabels(before.seen, after.seen) { // other rules may apply to its calls of any host
 		before, after = before.withEveryHost(), after.withEveryHost()
 	}
-	return Comparison{before, after, outbound, labelled, changedPolicies(before.seen, after.seen)}
+	return Comparison{before, after, outbound, labelled, changedPolicies(before.seen, after.seen), views}
+}
+
+// rescoped returns the views of the namespaces whose Sidecars differ, sorted. It returns nil if anything else does, or if a Sidecar
+// is for the whole mesh.
+func rescoped(before, after *world.Snapshot) (views []string) {
+	for field := range immutable.ChangedFields(before, after) {
+		if field != "Scopes" && field != "Objects" && field != "Findings" {
+			return nil
+		}
+	}
+	namespaces := map[string]bool{}
+	for name := range immutable.Diff(before.Objects, after.Objects) {
+		if name.Kind != config.KindSidecar || after.IsRoot(name.Namespace) {
+			return nil
+		}
+		namespaces[name.Namespace] = true
+	}
+	views = slices.DeleteFunc(slices.Concat(before.Scopes.Views(), after.Scopes.Views()), func(view string) bool {
+		namespace, _, _ := strings.Cut(view, "/")
+		return !namespaces[namespace]
+	})
+	return slices.Compact(slices.Sorted(slices.Values(slices.AppendSeq(views, maps.Keys(namespaces)))))
 }
 
 // mayChooseListeners reports whether [Plan.forSome] can make listeners for a host. For HTTP, it makes only routes.
@@ -126,7 +153,8 @@ func (c Comparison) Candidates() []*mesh.Workload {
 	found := map[mesh.WorkloadName]bool{}
 	if all || len(c.policies) > 0 {
 		for name, w := range a.Workloads.All() {
-			if all || c.reguarded(w) {
+			_, inView := slices.BinarySearch(c.views, name.Namespace)
+			if all && (inView || len(c.views) == 0) || c.reguarded(w) {
 				found[name] = true
 			}
 		}

@@ -62,7 +62,11 @@ func (st *step) build(h *translate.Host) (*placed, *made) {
 	usual := h.In("")
 	all := usual.For("")
 	m := &made{common: st.shared(usual, all, ""), endpoints: st.assignments(h, all, nil), namespaces: map[string]madeVariant{}}
-	for _, ns := range st.namespacesOf(h) {
+	views := st.views
+	if len(views) == 0 {
+		views = st.namespacesOf(h)
+	}
+	for _, ns := range views {
 		shapeView, endpointsView := st.sharedViews(h, all, ns)
 		if shapeView == "" {
 			continue

@@ -41,10 +41,11 @@ func (p Plan) WithAllHosts(all bool) Plan {
 // hasAllHosts reports whether the layers have every host.
 func (p Plan) hasAllHosts() bool { return !p.lazy && p.unplaced.Len() == 0 }
 
-// withPlaced returns a plan whose layers have these hosts too. It is for reading, and must not be advanced.
-func (p Plan) withPlaced(hosts []mesh.Host) Plan {
+// withPlaced returns a plan whose layers have these hosts too, for some views or else for all. It is for reading, and must not be
+// advanced.
+func (p Plan) withPlaced(hosts []mesh.Host, views ...string) Plan {
 	zones := zonesOf(p.seen.Zones)
-	st := &step{Plan: p, old: p.seen, new: p.seen, edits: newEdits(zones)}
+	st := &step{Plan: p, old: p.seen, new: p.seen, edits: newEdits(zones), views: views}
 	st.placeAll(slices.DeleteFunc(slices.Clone(hosts), func(h mesh.Host) bool { return p.placed.At(h) != nil }))
 	st.layers = st.edits.apply(st.layers, zones)
 	return st.Plan

@@ -27,6 +27,8 @@ type step struct {
 	done, rebuilt map[mesh.Host]bool
 	// everyHost is set if something has changed that any host may depend on.
 	everyHost bool
+	// views, unless empty, are the only ones for which hosts are placed.
+	views []string
 }
 
 // membership renews what follows from the federation document, and from what counts for the whole mesh.

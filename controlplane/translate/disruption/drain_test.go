@@ -325,6 +325,34 @@ func TestClientsOfOneNamespaceAreComparedOnce(t *testing.T) {
 	}
 }
 
+func TestSidecarIsComparedInItsNamespaceAlone(t *testing.T) {
+	sidecar := func(team int, spec string) string {
+		const format = "---\n{apiVersion: networking.istio.io/v1, kind: Sidecar, metadata: {name: s%d, namespace: team-%d}, spec: {%s}}\n"
+		return fmt.Sprintf(format, len(spec), team, spec)
+	}
+	const wide, narrow = `egress: [{hosts: ["./*", "shop/*"]}]`, `egress: [{hosts: ["./*"]}]`
+	for _, change := range []string{sidecar(49, narrow), sidecar(0, "workloadSelector: {labels: {app: s0}}, "+narrow)} {
+		allocations := func(sidecars int) float64 {
+			state, plan := largeMesh(t, 100)
+			for team := range sidecars {
+				state = analyze.Applied(state, decode(t, sidecar(team, wide)))
+			}
+			next := analyze.Applied(state, decode(t, change)).Snapshot()
+			whole := plan.Step(state.Snapshot())
+			want, before := fmt.Sprint(disruption.Forecast(whole, whole.Step(next))), whole.WithAllHosts(false)
+			after := before.Step(next)
+			return testing.AllocsPerRun(1, func() {
+				if got := fmt.Sprint(disruption.Forecast(before, after)); got != want || !strings.Contains(got, "connections to db.shop") {
+					t.Errorf("beside %d Sidecars, the forecast for %s is\n%s\nwant one that names db.shop:\n%s", sidecars, change, got, want)
+				}
+			})
+		}
+		if few, many := allocations(1), allocations(20); many > 1.2*few {
+			t.Errorf("the forecast for %s makes %.0f allocations beside 1 Sidecar, and %.0f beside 20", change, few, many)
+		}
+	}
+}
+
 // BenchmarkForecast measures the forecast for 2,000 services and 10,000 workloads.
 func BenchmarkForecast(b *testing.B) {
 	state, plan := largeMesh(b, 2000)
