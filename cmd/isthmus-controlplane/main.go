@@ -76,12 +76,7 @@ Unless GOMEMLIMIT is set, the Go runtime's soft memory limit is 90% of the cgrou
 				config.Kubernetes, config.Listen = &inside, cmp.Or(config.Listen, ":15012")
 			}
 			config.Log = loglevel.New(os.Stderr, level).Logger("controlplane")
-			limitMemory(cmd.Context(), memlimit.FromCgroup, config.Log)
-			if !inside.WebhookOnly {
-				config.Loaded = collectLess(debug.SetGCPercent)
-			}
-			config.Ready = func() { notifySystemd(config.Log) }
-			return controlplane.Run(cmd.Context(), config)
+			return run(cmd.Context(), config)
 		},
 	}
 	cmd.AddCommand(provisionerCommand())
@@ -132,6 +127,15 @@ Unless GOMEMLIMIT is set, the Go runtime's soft memory limit is 90% of the cgrou
 	f.BoolVar(&config.RecordFederation, "record-federation", false, "always collect other clusters' metrics, to keep an hour of history (default: above 16 clusters, collect some or all of them only on demand)")
 	f.TextVar(&level, "log-level", slog.LevelInfo, "log level: "+strings.Join([]string{"debug", "info", "warn", "error"}, ", ")+"; change it at run time with 'isthmus log'")
 	return cmd
+}
+
+func run(ctx context.Context, config controlplane.Config) error {
+	limitMemory(ctx, memlimit.FromCgroup, config.Log)
+	if config.Kubernetes == nil || !config.Kubernetes.WebhookOnly { // such a replica loads no state
+		config.Loaded = collectLess(debug.SetGCPercent)
+	}
+	config.Ready = func() { notifySystemd(config.Log) }
+	return controlplane.Run(ctx, config)
 }
 
 func addOTLPFlags(cmd *cobra.Command, config *controlplane.Config) {
