@@ -60,7 +60,8 @@ func TestOneMoreHostSendsEnvoyOneManager(t *testing.T) {
 			t.Errorf("the chain %s has changed, so Envoy would close its connections", chain.Name)
 		}
 	}
-	if after, _ = serve(d, listenerOf(1)); after.Len(xds.ExtensionType) != 1 {
+	after, _ = serve(d, listenerOf(1))
+	if after.Len(xds.ExtensionType) != 1 {
 		t.Errorf("one host has %d managers", after.Len(xds.ExtensionType))
 	}
 }

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"crypto/tls"
+	"errors"
 	"fmt"
 	"io"
 	"net"
@@ -51,16 +52,17 @@ func isolate(b *testing.B) {
 	if err != nil {
 		b.Fatalf("set up the namespaces: %v\n%s", err, out)
 	}
-	// Both servers end with the process.
-	go http.ListenAndServe(":8000", http.HandlerFunc(func(http.ResponseWriter, *http.Request) {}))
-	go dns.ListenAndServe(address+":53", "udp", dns.HandlerFunc(func(w dns.ResponseWriter, query *dns.Msg) {
+	resolver := dns.HandlerFunc(func(w dns.ResponseWriter, query *dns.Msg) {
 		reply := new(dns.Msg).SetReply(query)
 		if q := query.Question[0]; q.Qtype == dns.TypeA {
 			header := dns.RR_Header{Name: q.Name, Rrtype: q.Qtype, Class: q.Qclass, Ttl: 30}
 			reply.Answer = []dns.RR{&dns.A{Hdr: header, A: net.ParseIP(address)}}
 		}
 		_ = w.WriteMsg(reply) // the client asks again
-	}))
+	})
+	// Both servers end with the process.
+	go func() { b.Error(http.ListenAndServe(":8000", http.HandlerFunc(func(http.ResponseWriter, *http.Request) {}))) }()
+	go func() { b.Error(dns.ListenAndServe(address+":53", "udp", resolver)) }()
 }
 
 // mesh is a control plane with a sidecar, an ingress gateway and a dashboard. Its files are in memory.
@@ -177,7 +179,7 @@ func (m *mesh) stop() {
 	for _, pid := range processes() {
 		_ = syscall.Kill(pid, syscall.SIGKILL) // it may have ended
 	}
-	for err := error(nil); err == nil || err == syscall.EINTR; {
+	for err := error(nil); err == nil || errors.Is(err, syscall.EINTR); {
 		_, err = syscall.Wait4(-1, nil, 0, nil) // as process 1, this one inherits them all
 	}
 	check(m.b, os.RemoveAll(m.dir))
