@@ -61,7 +61,9 @@ func isolate(b *testing.B) {
 		_ = w.WriteMsg(reply) // the client asks again
 	})
 	// Both servers end with the process.
-	go func() { b.Error(http.ListenAndServe(":8000", http.HandlerFunc(func(http.ResponseWriter, *http.Request) {}))) }()
+	go func() {
+		b.Error(http.ListenAndServe(":8000", http.HandlerFunc(func(http.ResponseWriter, *http.Request) {})))
+	}()
 	go func() { b.Error(dns.ListenAndServe(address+":53", "udp", resolver)) }()
 }
 

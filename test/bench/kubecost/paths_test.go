@@ -35,6 +35,7 @@ type flow struct {
 // dataPath is one mesh's proxies, with the gateway first, and the traffic through them.
 type dataPath struct {
 	processes
+	mesh  string
 	flows []flow
 }
 
@@ -90,7 +91,9 @@ func (p dataPath) batch(b *testing.B, f flow) float64 {
 	begun := time.Now()
 	send := func(calls int) (used float64) {
 		for range calls {
-			check(b, f.send())
+			if err := f.send(); err != nil {
+				b.Fatalf("%s: %s: %s: %v", p.mesh, f.row, f.name, err)
+			}
 		}
 		time.Sleep(time.Millisecond) // for the proxies to close connections and write logs
 		return p.cpu(b)
@@ -124,7 +127,7 @@ func (t trial) startPath(west *cluster) dataPath {
 	await(t.B, "a request to an unused address follows its Host", unused.once(unused.request))
 	external, remote, undeclared := at(bridge, declaredHTTP), at(vips[0], declaredHTTP), at(near.vip, undeclaredHTTP)
 	external.host, remote.host = "www.example.com", far.host()
-	p := dataPath{flows: []flow{
+	p := dataPath{mesh: t.mesh.name(), flows: []flow{
 		{"tcp", "connection, one remote pod", true, 4, 1, at(vips[0], declaredTCP).once(download(small))},
 		{"tcp", "connection, three remote pods", true, 6, 1, at(vips[1], declaredTCP).once(download(small))},
 		{"tcp", "connection, local", false, 4, 1, at(near.vip, declaredTCP).once(download(small))},

@@ -71,7 +71,7 @@ func (t *table) compare(b *testing.B, row string, values, divisors []float64) st
 	}
 	first, second := median(ratios[:len(ratios)/2]), median(ratios[len(ratios)/2:])
 	if most := t.tolerance[row]; most > 0 && math.Abs(first/second-1) > most {
-		b.Errorf("%s: the ratio was %.3f and then %.3f, which differ by over %.0f%%; repeat it on an idle machine", row, first, second, 100*most)
+		b.Errorf("%s: the ratio was %.3f and then %.3f, which differ by over %.0f%%; measure more rounds", row, first, second, 100*most)
 	}
 	return text + fmt.Sprintf(" [%.2f, %.2f]", first, second)
 }
