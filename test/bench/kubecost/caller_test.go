@@ -22,6 +22,9 @@ type caller struct {
 // exchange sends one request, and reads its whole reply.
 type exchange func(net.Conn) error
 
+// errLast is the result of an exchange that succeeded, after which the proxy closes the connection.
+var errLast = errors.New("the proxy drains the connection")
+
 func (e exchange) on(conn net.Conn) error {
 	return errors.Join(conn.SetDeadline(time.Now().Add(time.Minute)), e(conn))
 }
@@ -49,8 +52,13 @@ func (c caller) kept(connections int, e exchange) func() error {
 			c.b.Cleanup(func() { _ = conn.Close() })
 			conns[i] = conn
 		}
-		if err = e.on(conns[i]); err != nil {
+		err = e.on(conns[i])
+		if err != nil {
 			conns[i] = nil
+		}
+		if errors.Is(err, errLast) {
+			c.b.Logf("%s: %v", c.from.ip, err)
+			return nil
 		}
 		return err
 	}
@@ -70,7 +78,11 @@ func (c caller) request(conn net.Conn) error {
 		return err
 	}
 	request, _ := http.NewRequest(http.MethodGet, "http://"+c.host, nil) // for bodyOf's error
-	_, err := bodyOf(http.ReadResponse(bufio.NewReader(conn), request))
+	response, err := http.ReadResponse(bufio.NewReader(conn), request)
+	_, err = bodyOf(response, err)
+	if err == nil && response.Close {
+		return errLast
+	}
 	return err
 }
 
