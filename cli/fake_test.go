@@ -282,6 +282,11 @@ func (f *fake) Leave(_ context.Context, request *adminpb.LeaveRequest) (*adminpb
 	return nil, hint.Wrap(err, "let the other clusters leave, then delete this cluster's data")
 }
 
+func (f *fake) Members() *adminpb.ListClustersResponse {
+	list, _ := f.ListClusters(context.Background(), nil)
+	return list
+}
+
 func (f *fake) ListClusters(context.Context, *adminpb.ListClustersRequest) (*adminpb.ListClustersResponse, error) {
 	return &adminpb.ListClustersResponse{Clusters: []*adminpb.Cluster{
 		{Name: "east", Role: "authority", State: "ready", Gateways: []string{"192.0.2.10:15443"}, DocumentSeq: 4, Region: "eu", Self: true},

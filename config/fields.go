@@ -3,6 +3,7 @@ package config
 import (
 	"slices"
 	"strings"
+	"sync"
 )
 
 // field is one line of a kind's table: the one place, beside the lowering, in which a field of an API is written. What the
@@ -52,6 +53,8 @@ type support struct {
 	verdicts map[string]verdict
 	values   map[string][]string
 	refusals []field
+	// forProducers returns the result of onlyForProducers, which it computes once.
+	forProducers func() support
 }
 
 func (s support) of(path string) verdict { return s.verdicts[path] }
@@ -67,6 +70,7 @@ var stringMatchFields = []string{"exact", "prefix", "regex"}
 // fieldTable makes the table of a kind out of parts; metadata is the same for every kind.
 func fieldTable(parts ...[]field) support {
 	s := support{verdicts: map[string]verdict{}, values: map[string][]string{}}
+	s.forProducers = sync.OnceValue(func() support { return s.onlyForProducers() })
 	for _, f := range slices.Concat(parts...) {
 		if f.refused == "" {
 			s.table = append(s.table, f)
@@ -116,8 +120,8 @@ func beneath(prefixes []string, part []field) []field {
 	return out
 }
 
-// forProducers is a table with nothing in it but what a producer may write.
-func (s support) forProducers() support {
+// onlyForProducers is a table with nothing in it but what a producer may write.
+func (s support) onlyForProducers() support {
 	var allowed []field
 	for _, f := range s.table {
 		if f.producer != quarantine {

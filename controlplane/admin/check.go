@@ -28,7 +28,7 @@ func (s *meshServer) Check(ctx context.Context, request *adminpb.CheckRequest) (
 	snapshot := s.config.State.Snapshot()
 	slow := s.slowChecks(ctx, request.GetRecent())
 	var proxies []*adminpb.Proxy
-	out := []health.Check{slow.registry, checkState(snapshot), checkMembership(snapshot), s.checkPeers(ctx, &moment{snapshot: snapshot}),
+	out := []health.Check{slow.registry, checkState(snapshot), checkMembership(snapshot), s.checkPeers(&moment{snapshot: snapshot}),
 		checkServices(snapshot, time.Now())}
 	if s.config.Proxies != nil {
 		// A gateway's entry is in the registry alone; where that cannot be read, the state knows the workloads.
@@ -71,7 +71,7 @@ func (s *meshServer) checkPast(ctx context.Context, request *adminpb.CheckReques
 		return nil, err
 	}
 	out := []health.Check{
-		checkState(m.snapshot), checkMembership(m.snapshot), s.checkPeers(ctx, m), checkServices(m.snapshot, m.now()), checkProxies(expectedProxies(m.snapshot, 0), standing.GetProxies()),
+		checkState(m.snapshot), checkMembership(m.snapshot), s.checkPeers(m), checkServices(m.snapshot, m.now()), checkProxies(expectedProxies(m.snapshot, 0), standing.GetProxies()),
 	}
 	markConsequences(out, m.snapshot, m.now(), telemetry.Window{})
 	response := &adminpb.CheckResponse{Checks: adminrpc.Checks(out)}

@@ -36,6 +36,8 @@ type Federation interface {
 	Join(context.Context, *adminpb.JoinRequest) (*adminpb.JoinResponse, error)
 	Leave(context.Context, *adminpb.LeaveRequest) (*adminpb.LeaveResponse, error)
 	ListClusters(context.Context, *adminpb.ListClustersRequest) (*adminpb.ListClustersResponse, error)
+	// Members is ListClusters without this cluster's health summary, which can take an analysis of every object.
+	Members() *adminpb.ListClustersResponse
 	EvictCluster(context.Context, *adminpb.EvictClusterRequest) (*adminpb.EvictClusterResponse, error)
 	BlockCluster(context.Context, *adminpb.BlockClusterRequest) (*adminpb.BlockClusterResponse, error)
 	GrantNamespaces(context.Context, *adminpb.GrantNamespacesRequest) (*adminpb.GrantNamespacesResponse, error)

@@ -50,7 +50,7 @@ func (s *meshServer) Explain(ctx context.Context, request *adminpb.ExplainReques
 	out := wireAnswer(answer)
 	if len(request.GetChanges()) == 0 { // else it is about what would be
 		m.snapshot = after.Snapshot
-		s.warnOfLost(ctx, m, out)
+		s.warnOfLost(m, out)
 		if !answer.Chosen { // metrics do not tell pods apart
 			m.measure(answer, out)
 		}

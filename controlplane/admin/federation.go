@@ -302,9 +302,18 @@ func observing(told map[mesh.ClusterName]stream.Status) *adminpb.Observing {
 // ListClusters lists the members in the order of their admission: the document says who belongs, streams and gossip
 // say who lives.
 func (o *Membership) ListClusters(context.Context, *adminpb.ListClustersRequest) (*adminpb.ListClustersResponse, error) {
+	return o.list(o.Pulse), nil
+}
+
+// Members implements [Federation].
+func (o *Membership) Members() *adminpb.ListClustersResponse {
+	return o.list(func() *observe.Pulse { return nil })
+}
+
+func (o *Membership) list(ownPulse func() *observe.Pulse) *adminpb.ListClustersResponse {
 	trust := o.Peers.Addresses().Trust()
 	if trust == nil {
-		return &adminpb.ListClustersResponse{}, nil
+		return &adminpb.ListClustersResponse{}
 	}
 	heard := o.heard()
 	out, told, now := o.clusters(trust, heard), o.Peers.Telling(), time.Now()
@@ -319,13 +328,13 @@ func (o *Membership) ListClusters(context.Context, *adminpb.ListClustersRequest)
 		}
 		pulse := told[name].Pulse
 		if c.Self {
-			pulse = o.Pulse()
+			pulse = ownPulse()
 		}
 		if pulse != nil {
 			c.Pulse, c.PulseAgeSeconds, c.PulseStale = pulse.Wire(), max(0, now.Sub(pulse.At).Seconds()), pulse.Stale(now)
 		}
 	}
-	return out, nil
+	return out
 }
 
 // clusters are the members without what changes all the time.

@@ -51,7 +51,7 @@ func (s *meshServer) slowChecks(ctx context.Context, recent bool) (out slowCheck
 func (s *meshServer) problems(ctx context.Context, m *moment, checks []health.Check, proxies []*adminpb.Proxy) *adminpb.ProblemList {
 	apart := s.look(ctx, m)
 	in := &problems.Input{Now: m.now(), Snapshot: m.snapshot, Checks: checks, Proxies: proxies, Unready: unready(m.snapshot, m.now())}
-	lost, _ := s.lostMembers(ctx, m) // the check "peers" reports the error
+	lost, _ := s.lostMembers(m) // the check "peers" reports the error
 	in.LostAt = func(at time.Time) []*adminpb.Cluster {
 		if !at.Before(in.Now) {
 			return lost
@@ -60,7 +60,7 @@ func (s *meshServer) problems(ctx context.Context, m *moment, checks []health.Ch
 		if err != nil { // it is before the history
 			return nil
 		}
-		earlier, _ := s.lostMembers(ctx, then)
+		earlier, _ := s.lostMembers(then)
 		return earlier
 	}
 	if m.traffic != nil {

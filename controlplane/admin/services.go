@@ -56,7 +56,7 @@ func (s *meshServer) ListServices(ctx context.Context, r *adminpb.ListServicesRe
 				r.GetIn() != "" && !slices.ContainsFunc(one.GetClusters(), func(c *adminpb.ServiceCluster) bool { return c.GetName() == r.GetIn() })
 		})
 	}
-	members, err := s.config.members(ctx, m)
+	members, err := s.config.members(m)
 	if err != nil {
 		return nil, err
 	}

@@ -2,7 +2,6 @@ package admin
 
 import (
 	"cmp"
-	"context"
 	"fmt"
 	"slices"
 	"strings"
@@ -16,23 +15,23 @@ import (
 )
 
 // members returns what cluster list shows at a moment.
-func (c *Config) members(ctx context.Context, m *moment) (*adminpb.ListClustersResponse, error) {
+func (c *Config) members(m *moment) (*adminpb.ListClustersResponse, error) {
 	switch {
 	case m.then != nil:
 		return decoded(m.then.Clusters, &adminpb.ListClustersResponse{})
 	case c.Federation == nil:
 		return &adminpb.ListClustersResponse{}, nil
 	}
-	return c.Federation.ListClusters(ctx, &adminpb.ListClustersRequest{})
+	return c.Federation.Members(), nil
 }
 
 // lostMembers returns the members that cluster list does not show as ready, or whose catalogue is missing or lost.
-func (s *meshServer) lostMembers(ctx context.Context, m *moment) (lost []*adminpb.Cluster, _ error) {
+func (s *meshServer) lostMembers(m *moment) (lost []*adminpb.Cluster, _ error) {
 	trust := m.snapshot.Trust
 	if trust == nil {
 		return nil, nil
 	}
-	list, err := s.config.members(ctx, m)
+	list, err := s.config.members(m)
 	if err != nil {
 		return nil, err
 	}
@@ -51,12 +50,12 @@ func (s *meshServer) lostMembers(ctx context.Context, m *moment) (lost []*adminp
 }
 
 // checkPeers names the lost members.
-func (s *meshServer) checkPeers(ctx context.Context, m *moment) health.Check {
+func (s *meshServer) checkPeers(m *moment) health.Check {
 	trust := m.snapshot.Trust
 	if trust == nil {
 		return health.Check{ID: "peers", Status: health.OK, Message: "none"}
 	}
-	members, err := s.lostMembers(ctx, m)
+	members, err := s.lostMembers(m)
 	if err != nil {
 		return health.Check{ID: "peers", Status: health.Warn, Message: err.Error(), Hint: "check the control plane's log"}
 	}
@@ -108,8 +107,8 @@ func describeExporters(all []*adminpb.Service, snapshot *world.Snapshot, members
 }
 
 // warnOfLost names the unreachable members to which an explanation sends requests.
-func (s *meshServer) warnOfLost(ctx context.Context, m *moment, out *adminpb.ExplainResponse) {
-	members, _ := s.lostMembers(ctx, m) // the explanation holds without them
+func (s *meshServer) warnOfLost(m *moment, out *adminpb.ExplainResponse) {
+	members, _ := s.lostMembers(m) // the explanation holds without them
 	var warnings []string
 	for _, c := range members {
 		if !slices.ContainsFunc(out.GetShares(), func(share *adminpb.ExplainShare) bool {

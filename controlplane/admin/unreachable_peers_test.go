@@ -22,7 +22,7 @@ func TestCheckPeersAgreesWithClusterList(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		got := (&meshServer{}).checkPeers(t.Context(), &moment{snapshot: snapshot, then: &history.Moment{Clusters: list}})
+		got := (&meshServer{}).checkPeers(&moment{snapshot: snapshot, then: &history.Moment{Clusters: list}})
 		if got.Status != want || want != health.OK && !strings.Contains(got.Message, "west: "+strings.Replace(state, "left", "dead", 1)) {
 			t.Errorf("west is %s: %+v, want %s", state, got, want)
 		}

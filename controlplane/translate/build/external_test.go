@@ -141,3 +141,13 @@ func TestServiceEntryReachesReserveAtOnce(t *testing.T) {
 		}
 	}
 }
+
+func TestForKeysTranslatesOnlyTheRequestedEntries(t *testing.T) {
+	state := world.Folded{}.Apply(base()...).Apply(partnerEntry(t, "")...)
+	plan := New(options).WithAllHosts(false).Step(state.Snapshot())
+	for key, want := range map[string]bool{partner: true, "240.240.9.9": true, "other.example": false} {
+		if _, has := plan.ForKeys(shopSidecar, key).Get(xds.ListenerType, partnerListener); has != want {
+			t.Errorf("for %s, the entry's listener exists: %t, want %t", key, has, want)
+		}
+	}
+}

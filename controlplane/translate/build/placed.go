@@ -131,9 +131,9 @@ func (st *step) placeAll(hosts []mesh.Host) {
 // ForKeys is [Plan.For] for a sidecar, limited to the hosts that it would have after loading some keys of a [Demand].
 // It translates no other host.
 func (p Plan) ForKeys(id mesh.ProxyID, keys ...string) xds.State {
-	var own Own
+	own := Own{features: feature.Reserve}
 	if p.seen != nil && p.seen.Mesh.Stack().HasIPv6() {
-		own.features = feature.IPv6
+		own.features |= feature.IPv6
 	}
 	if id.Kind != mesh.Sidecar || !p.Serves() || p.hasAllHosts() {
 		state, _ := p.For(id, own)
