@@ -28,6 +28,8 @@ const (
 	linearLimit, constantLimit = 1.5 * scale, 2
 	// noiseMs and noiseMiB are added to the limit.
 	noiseMs, noiseMiB = 60, 10
+	// leastMs replaces a smaller cost at the usual size, which the start of the CLI would hide.
+	leastMs = 20
 	// attempts is how often a row above its limit is measured. The lowest figure counts, because noise only adds.
 	attempts = 3
 )
@@ -47,15 +49,15 @@ func (f figure) String() string {
 
 // fault says what is wrong with a row's growth from one figure to another, or returns "".
 func fault(s shape, r row, small, large figure) string {
-	limit, noise, text := float64(constantLimit), float64(noiseMs), "grows with what it does not use"
+	limit, least, noise, text := float64(constantLimit), float64(leastMs), float64(noiseMs), "grows with what it does not use"
 	if r.readsAll || s.usedBy != "" && regexp.MustCompile(s.usedBy).MatchString(r.name) {
 		limit, text = linearLimit, "grows faster than its input"
 	}
 	if strings.HasSuffix(r.name, "MiB") {
-		noise = noiseMiB
+		least, noise = 0, noiseMiB
 	}
 	fixed := min(small.fixed, large.fixed) // they differ only by noise
-	if large.stopped || large.value-fixed > limit*max(0, small.value-fixed)+noise {
+	if large.stopped || large.value-fixed > limit*max(least, small.value-fixed)+noise {
 		return text
 	}
 	return ""

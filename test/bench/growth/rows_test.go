@@ -38,6 +38,7 @@ var rows = slices.Concat(rowsOf(true, `
 	-check
 	bug-report --file -
 	cluster backup --out - --passphrase-file passphrase
+	cluster list
 	diff
 	events -A
 	get workloadentry -A -o yaml
@@ -73,7 +74,6 @@ var rows = slices.Concat(rowsOf(true, `
 	analyze route.yaml
 	authz check --from shop/web --to web:8080/
 	authz suggest web
-	cluster list
 	cluster status
 	edges reviews
 	explain route --from web --to catalog:8000/

@@ -100,7 +100,7 @@ func (p dataPath) batch(b *testing.B, f flow) float64 {
 	}
 	warm := send(1 + f.calls/10)
 	used := send(f.calls) - warm
-	time.Sleep(time.Since(begun)) // the kernel throttles real-time processes that leave no time to others
+	time.Sleep(time.Since(begun) / 8) // the kernel throttles real-time processes that leave no time to others
 	return 1000 * used / float64(f.calls*f.units)
 }
 
