@@ -57,7 +57,6 @@ func (c caller) kept(connections int, e exchange) func() error {
 			conns[i] = nil
 		}
 		if errors.Is(err, errLast) {
-			c.b.Logf("%s: %v", c.from.ip, err)
 			return nil
 		}
 		return err

@@ -17,7 +17,7 @@ const declaredHTTP, undeclaredHTTP, declaredTCP, undeclaredTCP = 8080, 8081, 900
 const (
 	// A TCP client's first byte requests a reply of one of these sizes.
 	small, bulk           = 's', 'b'
-	smallBytes, bulkBytes = 256, 1 << 20
+	smallBytes, bulkBytes = 256, 16 << 20
 	// Zeros follow up to requestBytes, because Istio's inspectors would wait for them.
 	requestBytes = 16
 )
@@ -131,8 +131,8 @@ func (t trial) startPath(west *cluster) dataPath {
 		{"tcp", "connection, one remote pod", true, 4, 1, at(vips[0], declaredTCP).once(download(small))},
 		{"tcp", "connection, three remote pods", true, 6, 1, at(vips[1], declaredTCP).once(download(small))},
 		{"tcp", "connection, local", false, 4, 1, at(near.vip, declaredTCP).once(download(small))},
-		{"bulk", "MiB, remote, declared", true, 4, 1, at(vips[0], declaredTCP).kept(1, download(bulk))},
-		{"bulk", "MiB, remote, undeclared", true, 4, 1, at(vips[0], undeclaredTCP).kept(1, download(bulk))},
+		{"bulk", "MiB, remote, declared", true, 1, bulkBytes >> 20, at(vips[0], declaredTCP).once(download(bulk))},
+		{"bulk", "MiB, remote, undeclared", true, 1, bulkBytes >> 20, at(vips[0], undeclaredTCP).once(download(bulk))},
 		{"http", "request, remote, 1 connection", true, 20, 1, remote.kept(1, remote.request)},
 		{"http", "request, remote, 16 connections", true, 4, 16, remote.kept(16, remote.request)},
 		{"undeclared", "request, local", false, 20, 1, undeclared.kept(1, undeclared.request)},
