@@ -79,17 +79,10 @@ func (t trial) memory() {
 		both, agent := of.mib(t.B, "RssAnon"), of[:1].mib(t.B, "RssAnon")
 		clusters, err := get(sidecars[k].admin, "http://127.0.0.1:15000/clusters")
 		check(t.B, err)
-		var lacks []string
 		for i, host := range hosts {
-			has := bytes.Contains(clusters, []byte("|"+host+"::"))
-			if has && i >= n {
-				t.Fatalf("the sidecar with %d hosts has %s too", n, host)
-			} else if !has && i < n {
-				lacks = append(lacks, host)
+			if has := bytes.Contains(clusters, []byte("|"+host+"::")); has != (i < n) {
+				t.Fatalf("the sidecar with %d hosts has %s: %t", n, host, has)
 			}
-		}
-		if len(lacks) > n/1000 { // above 1,024 hosts, the agent drops one whose socket has gone
-			t.Fatalf("the sidecar with %d hosts lacks %s", n, lacks)
 		}
 		t.record(both, "memory: %d hosts: sidecar's private MiB", n)
 		t.record(agent, "memory: %d hosts: of that, the agent", n)

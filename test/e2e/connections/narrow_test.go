@@ -16,7 +16,7 @@ import (
 
 const (
 	narrowRoundTrip = 80 * time.Millisecond
-	// slowerThanTCP is how many times longer the median small request may take beside uploads on an HTTP port than on a TCP port.
+	// slowerThanTCP is how many times longer the median small request may take on an HTTP port than on a TCP port.
 	slowerThanTCP = 3
 	// leastRate is what the manual promises to be enough for a connection, in bits per second.
 	leastRate = 100e3
@@ -111,8 +111,7 @@ func (m *mesh) playNarrow(t *testing.T, row narrowRow, download bool, north, wes
 		control := play(t.Context(), row.protocol, m.serviceRoute("north", linkAddress("east")))
 		t.Errorf("%s: %s\n%s: %s\nwithout a mesh: %v %s", row.protocol, got.Failures, behaviour.TCP, overTCP.Failures, control, control.Failures)
 	}
-	// Short queues for downloads would cost every download CPU; see package tuning.
-	if !download && got.Median() > slowerThanTCP*overTCP.Median() {
+	if got.Median() > slowerThanTCP*overTCP.Median() {
 		t.Errorf("the median small request took over %d times as long as on a TCP port", slowerThanTCP)
 	}
 }
