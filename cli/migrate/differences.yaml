@@ -219,12 +219,15 @@
   - {reason: true, check: "any VirtualService that routes another namespace's Service, and that a Sidecar omits"}
 - id: policy-closes-undeclared-port
   effect: may-break
-  text: If a RequestAuthentication copies claims or the payload into headers, its workloads' ports that declare no protocol accept only HTTP.
-  reason: A request that is not recognized as HTTP could otherwise carry forged claim headers.
+  text: >-
+    Ports that declare no protocol accept only HTTP if an EnvoyFilter guards them, or if a RequestAuthentication copies claims or
+    the payload into headers.
+  reason: A request that is not recognized as HTTP could otherwise bypass the filter, or carry forged claim headers.
   fix: declare the protocol of each port, by appProtocol or by its name
   see: protocols.md#policies-on-undeclared-ports
   signs:
   - {code: ISM0226, kind: RequestAuthentication}
+  - {code: ISM0226, kind: EnvoyFilter}
 - id: sni-is-verified
   effect: may-break
   text: With sni and without subjectAltNames, the server's certificate must be valid for that name.
