@@ -1,5 +1,5 @@
 # Generated: see README.md. Istio ran with stock Envoy, not its own build.
-version: "1.29.6"
+version: "1.32.2"
 cases:
   authorizer-down:
     "client http://web/":
