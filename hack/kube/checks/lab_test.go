@@ -96,16 +96,14 @@ func run(m *testing.M) (code int, err error) {
 	if err != nil {
 		return 1, err
 	}
-	owned, err := namespaces(labName)
-	if err != nil {
-		return 1, errors.Join(err, down(labName))
-	}
 	defer func() {
 		if keepLab {
 			return
 		}
+		// Listed only now, because another lab may have got the numbers of the namespaces that have ended during the tests.
+		owned, listErr := namespaces(labName)
 		last := latest()
-		if err = errors.Join(err, down(labName)); err == nil {
+		if err = errors.Join(err, listErr, down(labName)); err == nil {
 			err = compare(labName, before, owned, last)
 		}
 	}()
