@@ -361,6 +361,11 @@ cases:
   filter-outbound:
     "client http://web/":
       "200 pod=web:8080 mtls=shop/client host=web path=/ >x-forwarded-proto=http >x-lua=1"
+  filter-undeclared-port:
+    "client http://web:8081/":
+      "200 pod=web:8081 mtls=shop/client host=web:8081 path=/ >x-forwarded-proto=http >x-lua=1"
+    "client tcp://web:7002":
+      "connected pod=web:7002"
   filter-wasm:
     "client http://web/":
       "200 pod=web:8080 mtls=shop/client host=web path=/ >x-forwarded-proto=http"
