@@ -430,6 +430,16 @@
   see: envoyfilter.md
   signs:
   - {kind: EnvoyFilter, field: spec.configPatches.match.listener.filterChain.filter.subFilter.name}
+- id: plaintext-headers
+  effect: depends
+  text: A sidecar removes x-envoy-external-address and x-envoy-original-path from requests that arrive without mTLS.
+  reason: Any pod could forge them.
+  fix: keep mTLS to the applications that read those headers
+  signs:
+  - {kind: DestinationRule, field: spec.trafficPolicy.tls.mode, value: ^DISABLE$}
+  - {kind: DestinationRule, field: spec.trafficPolicy.portLevelSettings.tls.mode, value: ^DISABLE$}
+  - {kind: DestinationRule, field: spec.subsets.trafficPolicy.tls.mode, value: ^DISABLE$}
+  - {kind: PeerAuthentication, field: spec.mtls.mode, value: ^DISABLE$}
 - id: identity-header
   effect: depends
   text: >-

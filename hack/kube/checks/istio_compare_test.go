@@ -10,6 +10,7 @@ import (
 	"math/rand/v2"
 	"os"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -68,6 +69,9 @@ func TestRealIstioComparison(t *testing.T) {
 	})
 }
 
+// forgeable matches the headers of the row plaintext-headers in an answer.
+var forgeable = regexp.MustCompile(` >x-envoy-(external-address|original-path)=\S*`)
+
 // compareCombination accepts a difference only if migrate has a finding about one.
 func compareCombination(t *testing.T, theirs *istioSide, ours *ourSide, c istioCase) {
 	sendTheirs, sendOurs := theirs.start(t, c), ours.start(t, c)
@@ -78,6 +82,10 @@ func compareCombination(t *testing.T, theirs *istioSide, ours *ourSide, c istioC
 		for i := range got {
 			if want[i] == "closed" && slices.Contains(ours.detected, "blocked-response") && (got[i] == "502" || got[i] == "200 <grpc-status=14") {
 				got[i] = want[i] // both block the call
+			}
+			if slices.Contains(ours.detected, "plaintext-headers") && !strings.Contains(want[i], " mtls=") &&
+				got[i] == forgeable.ReplaceAllString(want[i], "") {
+				got[i] = want[i]
 			}
 		}
 		if problems = ours.judge(c, want, got); len(warned) > 0 {
