@@ -54,6 +54,10 @@ const remoteSecret = `
   labels: {istio/multiCluster: "true"}, annotations: {networking.istio.io/cluster: $context}}}
 `
 
+// onlyReadyPods avoids a loss between Istio's own sidecars. By default, Istio 1.32 counts unready pods in the weight of their
+// network's gateway, which closes those TCP connections if it has no ready pod.
+const onlyReadyPods = "env.PILOT_AUTO_SEND_UNHEALTHY_ENDPOINTS=false"
+
 // publicAPI exposes the API server on the lab's link.
 const publicAPI = `
 {apiVersion: v1, kind: Service, metadata: {name: api, namespace: NS}, spec: {type: NodePort, ports: [{port: 6443, nodePort: 30043}]}}
@@ -132,7 +136,7 @@ func installPrimaries(both []*primary) (env []string) {
 	}
 	for _, p := range both {
 		network, values := p.network(), "global.meshID=one,global.multiCluster.clusterName="+p.context
-		env = p.productionIstio(p.t, p.dir, "--set", values+",global.network="+network)
+		env = p.productionIstio(p.t, p.dir, "--set", values+",global.network="+network, "--set-string", onlyReadyPods)
 		p.istioGateway(p.t, "istio-system", "istio-eastwestgateway",
 			append([]string{"--set", "revision=" + istioRevision + ",networkGateway=" + network}, internalGateway...)...)
 		p.sh("kubectl --context " + p.context + " apply -f - <<'END'\n" + primaryObjects + "END")
