@@ -102,14 +102,17 @@ func TestItemsParseLikeTheWholeList(t *testing.T) {
 
 // FuzzStream checks that no input panics, and that every line is in the stream.
 func FuzzStream(f *testing.F) {
-	for _, seed := range []string{"items:\n- a\n-\n---\n{\"items\":[1,{}]} null [", "%YAML 1.2\n--- &a [*a]\n...\n\t{", "{} {\"items\":"} {
+	for _, seed := range []string{
+		"items:\n- a\n-\n---\n{\"items\":[1,{}]} null [", "%YAML 1.2\n--- &a [*a]\n...\n\t{", "{} {\"items\":", "a\r...\r{",
+	} {
 		f.Add([]byte(seed))
 	}
 	f.Fuzz(func(t *testing.T, in []byte) {
+		breaks := countLines(in) + strings.Count(string(in), "\r") - strings.Count(string(in), "\r\n")
 		for d := range Split(in) {
 			head, items, _ := d.Items(10)
 			for _, part := range append(items, head, d) {
-				if _, _ = part.Parse(); part.Before > countLines(in) {
+				if _, _ = part.Parse(); part.Before > breaks {
 					t.Errorf("%q: a document starts after line %d", in, part.Before)
 				}
 			}
