@@ -386,6 +386,11 @@ cases:
       "403"
     "plain http://cors.example.com/ via=ingress.istio-system origin:https://a.test":
       "403"
+  gateway-disable-tls:
+    "plain http://headers.example.com/ via=ingress.istio-system see=>x-envoy-external-address":
+      "200 pod=web:8080 host=headers.example.com path=/ >x-envoy-external-address=$plain >x-forwarded-for=$plain >x-forwarded-proto=http"
+    "plain http://headers.example.com/old via=ingress.istio-system":
+      "200 pod=web:8080 host=headers.example.com path=/new >x-envoy-original-path=/old >x-forwarded-for=$plain >x-forwarded-proto=http"
   gateway-forwarded-headers:
     "plain http://headers.example.com/ via=ingress.istio-system x-forwarded-for:192.0.2.1 x-forwarded-proto:https":
       "200 pod=web:8080 mtls=istio-system/ingress host=headers.example.com path=/ >x-forwarded-for=192.0.2.1,$plain >x-forwarded-proto=http"
