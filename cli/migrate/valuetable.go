@@ -57,6 +57,8 @@ var harmless = strings.Fields(
 	global.proxy.componentLogLevel global.proxy.image global.proxy.readinessFailureThreshold global.proxy.readinessInitialDelaySeconds
 	global.proxy.readinessPeriodSeconds global.proxy.startupProbe global.proxy_init global.sds cni.chained cni.cniBinDir cni.cniConfDir
 	cni.cniConfFileName cni.provider env.PILOT_ENABLE_ALPN_FILTER env.PILOT_ENABLE_METADATA_EXCHANGE ` +
+		// Clients use no unready pod with either value.
+		`env.PILOT_AUTO_SEND_UNHEALTHY_ENDPOINTS ` +
 		// They select other values, which are judged themselves, or the plan finds their effect in the cluster's objects.
 		`compatibilityVersion platform profile global.platform global.profile global.istioNamespace global.meshID global.multiCluster
 	global.network global.waypoint trustedZtunnelName trustedZtunnelNamespace gateways.istio-egressgateway gateways.istio-ingressgateway
