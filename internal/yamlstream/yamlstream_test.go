@@ -112,7 +112,8 @@ func FuzzStream(f *testing.F) {
 		for d := range Split(in) {
 			head, items, _ := d.Items(10)
 			for _, part := range append(items, head, d) {
-				if _, _ = part.Parse(); part.Before > breaks {
+				_, _ = part.Parse() // it may fail, but not panic
+				if part.Before > breaks {
 					t.Errorf("%q: a document starts after line %d", in, part.Before)
 				}
 			}
