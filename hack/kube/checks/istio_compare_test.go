@@ -10,7 +10,6 @@ import (
 	"math/rand/v2"
 	"os"
 	"path/filepath"
-	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -69,25 +68,7 @@ func TestRealIstioComparison(t *testing.T) {
 	})
 }
 
-var (
-	forgeableHeader = regexp.MustCompile(` >x-envoy-(external-address|original-path)=\S*`)
-	respelledPath   = regexp.MustCompile(`://[^/ ]+/([^? ]*([;%A-Z]|//|/([? ]|$))|/)`)
-)
-
-// explains has the rows that migrate lists without a finding, and that cases can meet only together.
-var explains = map[string]func(call, want, got string) bool{
-	"blocked-response": func(_, want, got string) bool {
-		return want == "closed" && (got == "502" || got == "200 <grpc-status=14")
-	},
-	"plaintext-headers": func(_, want, got string) bool {
-		return !strings.Contains(want, " mtls=") && got == forgeableHeader.ReplaceAllString(want, "")
-	},
-	"stricter-deny": func(call, _, got string) bool {
-		return respelledPath.MatchString(call) && strings.HasPrefix(got, "403")
-	},
-}
-
-// compareCombination accepts a difference only if migrate has a finding about one, or a row explains it.
+// compareCombination accepts a difference only if migrate has a finding about one.
 func compareCombination(t *testing.T, theirs *istioSide, ours *ourSide, c istioCase) {
 	sendTheirs, sendOurs := theirs.start(t, c), ours.start(t, c)
 	warned := slices.DeleteFunc(slices.Clone(ours.detected), func(row string) bool { return !ours.hasFinding(row) })
@@ -95,10 +76,8 @@ func compareCombination(t *testing.T, theirs *istioSide, ours *ourSide, c istioC
 	settle(t, func() ([]string, []string) {
 		want, got := sendTheirs(), sendOurs()
 		for i := range got {
-			for _, row := range ours.detected {
-				if explained := explains[row]; explained != nil && explained(c.Calls[i], want[i], got[i]) {
-					got[i] = want[i]
-				}
+			if want[i] == "closed" && slices.Contains(ours.detected, "blocked-response") && (got[i] == "502" || got[i] == "200 <grpc-status=14") {
+				got[i] = want[i] // both block the call
 			}
 		}
 		if problems = ours.judge(c, want, got); len(warned) > 0 {
