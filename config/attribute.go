@@ -58,7 +58,8 @@ func (p *policy) when(c *security.Condition, at []any) []piece {
 	known, ok := p.attributes()[c.GetKey()]
 	if name, header := headerKey(c.GetKey()); header {
 		p.paths = p.paths || name == ":path"
-		known, ok = condition{http: true, who: func(v string, wide bool) (*rbacv3.Principal, string) {
+		respelled := len(rule.OtherSpellings(name)) > 0 || slices.Contains([]string{":path", ":authority", "host"}, name)
+		known, ok = condition{http: true, respelled: respelled, who: func(v string, wide bool) (*rbacv3.Principal, string) {
 			if wide && rule.HasManySpellings(name) && !slices.Contains(p.unspelled, name) {
 				p.unspelled = append(p.unspelled, name)
 			}
@@ -122,9 +123,9 @@ func (p *policy) operation(o *security.Operation, at []any) []piece {
 		return &rbacv3.Permission{Rule: &rbacv3.Permission_UrlPath{UrlPath: &matcherv3.PathMatcher{Rule: &matcherv3.PathMatcher_Path{Path: m}}}}, problem
 	}
 	return slices.Concat(
-		p.both(condition{http: true, what: authority}, "hosts", o.Hosts, o.NotHosts, at),
+		p.both(condition{http: true, respelled: true, what: authority}, "hosts", o.Hosts, o.NotHosts, at),
 		p.both(condition{http: true, what: method}, "methods", o.Methods, o.NotMethods, at),
-		p.both(condition{http: true, what: url}, "paths", o.Paths, o.NotPaths, at),
+		p.both(condition{http: true, respelled: true, what: url}, "paths", o.Paths, o.NotPaths, at),
 		p.both(p.attributes()["destination.port"], "ports", o.Ports, o.NotPorts, at))
 }
 

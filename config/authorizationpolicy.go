@@ -71,6 +71,8 @@ type condition struct {
 	caller func(value string) (rule.Identity, string)
 	who    func(value string, wide bool) (*rbacv3.Principal, string)
 	what   func(value string, wide bool) (*rbacv3.Permission, string)
+	// respelled is set if a denying value also matches spellings that clients can send.
+	respelled bool
 }
 
 // lowerAuthorizationPolicy makes the rules of one AuthorizationPolicy.
@@ -93,7 +95,7 @@ func lowerAuthorizationPolicy(m *maker, spec *security.AuthorizationPolicy) *rul
 	}
 	a.SNI, a.Paths, a.Denied = p.sni, p.paths, p.denied
 	a.OneFamily, a.IPv4Peers = p.oneFamily()
-	a.Unspelled = p.unspelled
+	a.Unspelled, a.Respelled = p.unspelled, p.respelled
 	if len(spec.Rules) == 0 && a.Effect != rule.Admit {
 		m.info(mesh.CodeNoRule, []any{"spec"}, "the policy has no rules, so it matches no traffic and has no effect")("add rules; an empty rule, {}, matches all traffic")
 	}
@@ -111,6 +113,7 @@ type policy struct {
 	paths  bool
 	// unspelled is [rule.Access.Unspelled].
 	unspelled []string
+	respelled rule.Origin
 	// ignored are the paths of conditions that already have a warning.
 	ignored []string
 }
@@ -281,6 +284,9 @@ func (p *policy) keepsOut(not bool) bool { return (p.effect != rule.Admit) != no
 func (p *policy) one(c condition, values []string, not bool, at []any) piece {
 	x, wide := piece{at: at, http: c.http, token: c.token}, p.keepsOut(not)
 	x.local = c.ip == "source" && !wide && !slices.ContainsFunc(values, isEveryAddress)
+	if wide && c.respelled && p.respelled.Path == "" {
+		p.respelled = p.origin(at...)
+	}
 	callers := &rule.Callers{Not: not, Wide: wide}
 	var who []*rbacv3.Principal
 	var what []*rbacv3.Permission

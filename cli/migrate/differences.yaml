@@ -329,6 +329,23 @@
   see: protocols.md#externalname-services
   signs:
   - {reason: true, check: "any route for an alias of a routed host"}
+- id: stricter-deny
+  effect: may-break
+  text: >-
+    A denied path also matches in another case or percent-encoding, or with repeated slashes, a trailing slash or
+    `;parameters`. A denied host matches with a port or a trailing dot, and the header `x-a` also as `x_a`.
+  reason: Servers treat those spellings alike.
+  fix: if clients rely on such a spelling, exempt it in the policy
+  see: authorizationpolicy.md
+  signs:
+  - {reason: true, check: "any DENY or CUSTOM policy that lists paths, hosts or such headers, and any ALLOW policy that excludes some"}
+- id: plaintext-headers
+  effect: may-break
+  text: A sidecar removes x-envoy-external-address and x-envoy-original-path from requests that arrive without mTLS.
+  reason: Any pod could forge them.
+  fix: keep mTLS to the applications that read those headers
+  signs:
+  - {reason: true, check: "any DestinationRule that has the mode DISABLE for an HTTP Service with sidecars"}
 - id: address-before-host
   effect: depends
   text: >-
@@ -358,16 +375,6 @@
   see: serviceentry.md
   signs:
   - {kind: ServiceEntry, field: spec.addresses, value: /}
-- id: stricter-deny
-  effect: depends
-  text: >-
-    A DENY policy also matches a path in another case or percent-encoding, or with repeated slashes, a trailing slash or
-    `;parameters`. It also matches a host with a port or a trailing dot, and the header `x_a` for `x-a`.
-  reason: Servers treat those spellings alike.
-  fix: name exceptions in notPaths or notHosts
-  see: authorizationpolicy.md
-  signs:
-  - {kind: AuthorizationPolicy, field: spec.action, value: ^(DENY|CUSTOM)$}
 - id: hidden-dot-segments
   effect: depends
   text: Gateways, and sidecars with a rule on paths, deny a path such as `/a/..%2Fb` or `/a/..;/b`.
@@ -430,16 +437,6 @@
   see: envoyfilter.md
   signs:
   - {kind: EnvoyFilter, field: spec.configPatches.match.listener.filterChain.filter.subFilter.name}
-- id: plaintext-headers
-  effect: depends
-  text: A sidecar removes x-envoy-external-address and x-envoy-original-path from requests that arrive without mTLS.
-  reason: Any pod could forge them.
-  fix: keep mTLS to the applications that read those headers
-  signs:
-  - {kind: DestinationRule, field: spec.trafficPolicy.tls.mode, value: ^DISABLE$}
-  - {kind: DestinationRule, field: spec.trafficPolicy.portLevelSettings.tls.mode, value: ^DISABLE$}
-  - {kind: DestinationRule, field: spec.subsets.trafficPolicy.tls.mode, value: ^DISABLE$}
-  - {kind: PeerAuthentication, field: spec.mtls.mode, value: ^DISABLE$}
 - id: identity-header
   effect: depends
   text: >-

@@ -28,6 +28,10 @@ func TestMigrateFindsDifferencesInFiles(t *testing.T) {
 			policy(disabled + ", portLevelSettings: [{port: {number: 80}, loadBalancer: {simple: RANDOM}}]"),
 			policy(disabled + ", portLevelSettings: [{port: {number: 80}, " + disabled + "}]"),
 		},
+		"plaintext-headers": {
+			policy(disabled),
+			istioObject("networking", "DestinationRule", "shop", "a", "{host: api.example.com, trafficPolicy: {"+disabled+"}}"),
+		},
 		"default-sni":         {policy("tls: {mode: SIMPLE}"), policy("tls: {mode: SIMPLE, sni: web.test}")},
 		"name-at-listed-host": {outbound("REGISTRY_ONLY"), outbound("ALLOW_ANY")},
 		"entry-resolves-name": {outbound("REGISTRY_ONLY"), outbound("ALLOW_ANY")},
@@ -37,6 +41,33 @@ func TestMigrateFindsDifferencesInFiles(t *testing.T) {
 			if slices.Contains(plan.DifferenceIDs, row) != want {
 				t.Errorf("got the differences %v, want %s: %t, for\n%s", plan.DifferenceIDs, row, want, files)
 			}
+		}
+	}
+}
+
+func TestMigrateWarnsOfDeniedSpellings(t *testing.T) {
+	operation := func(action, field string) string {
+		return "action: " + action + ", rules: [{to: [{operation: {" + field + "}}]}]"
+	}
+	header := func(name string) string {
+		return "action: DENY, rules: [{when: [{key: 'request.headers[" + name + "]', values: [a]}]}]"
+	}
+	for spec, want := range map[string]bool{
+		operation("DENY", "paths: [/a]"):                               true,
+		operation("DENY", "hosts: [a.test]"):                           true,
+		operation("ALLOW", "notPaths: [/a]"):                           true,
+		operation("CUSTOM", "paths: [/a]") + ", provider: {name: one}": true,
+		header("x-user"):                                               true,
+		header("user"):                                                 false,
+		operation("ALLOW", "paths: [/a]"):                              false,
+		operation("AUDIT", "paths: [/a]"):                              false,
+		operation("DENY", "notPaths: [/a]"):                            false,
+		operation("DENY", "methods: [POST]"):                           false,
+		"action: DENY, rules: [{from: [{source: {namespaces: [a]}}]}]": false,
+	} {
+		plan, _ := beforeInstallation(t).plan(t, webAndHeadless()+istioObject("security", "AuthorizationPolicy", "shop", "a", "{"+spec+"}"))
+		if slices.Contains(plan.DifferenceIDs, "stricter-deny") != want {
+			t.Errorf("got the differences %v, want stricter-deny: %t, for %s", plan.DifferenceIDs, want, spec)
 		}
 	}
 }

@@ -193,8 +193,10 @@ func (d *differences) inRules(o *rule.Object) {
 			d.inSettings(p, subset.Settings)
 		}
 	}
-	if o.Access != nil {
-		d.deniesPlaintext(o.Access)
+	if a := o.Access; a != nil {
+		d.deniesPlaintext(a)
+		decides := a.Effect == rule.Admit || a.Effect == rule.Refuse || a.Effect == rule.Ask
+		d.found(decides && a.Respelled.Path != "", "stricter-deny", a.Respelled)
 	}
 	if a := o.Access; a != nil && a.Provider != "" {
 		meshWide := cmp.Or(d.providers[d.snapshot.Root()], a.Provider)
@@ -211,7 +213,18 @@ func (d *differences) inSettings(p *rule.Policy, whole rule.Settings) {
 		}
 		d.found(len(s.TLS.Names) > 0 && slices.ContainsFunc(d.named(p.Host), d.isHeadless), "headless-server-names", p.Origin)
 		d.found(s.TLS.Encrypts() && s.TLS.SNI == "" && toServices, "default-sni", p.Origin)
+		d.found(s.TLS.Mode == rule.ClearText && slices.ContainsFunc(d.named(p.Host), d.hasHTTPSidecars), "plaintext-headers", p.Origin)
 	}
+}
+
+// hasHTTPSidecars reports whether a sidecar can receive HTTP requests for a Service.
+func (d *differences) hasHTTPSidecars(host mesh.Host) bool {
+	s := d.serviceAt(host)
+	if s == nil || !slices.ContainsFunc(s.Ports, func(p mesh.Port) bool { return p.Protocol.IsHTTP() || p.Detect }) {
+		return false
+	}
+	_, endpoints := d.localEndpoints(d.host(host), nil)
+	return slices.ContainsFunc(endpoints, func(w *mesh.Workload) bool { return !w.Bare && !w.Ingress })
 }
 
 func (d *differences) inEntry(hosts []*mesh.Service) {
