@@ -8,7 +8,8 @@ daemon off; pid pid; events {}
 http {
   access_log off;
   client_body_temp_path a; proxy_temp_path b; fastcgi_temp_path c; uwsgi_temp_path d; scgi_temp_path e;
-  split_clients $request_id $fails { 10% 1; * 0; }
+  # Every tenth request fails. Random failures would sometimes exceed the retry budget of 15 %.
+  map $connection_requests $fails { ~0$ 1; default 0; }
   server {
     listen 8080;
     location / { return 200 "$http_x_lua\n"; }
