@@ -154,6 +154,9 @@ func share(part, all uint64) *float64 {
 // State is the one rule by which the dashboard, the CLI, the health summaries and the list of problems judge calls.
 func (c Calls) State() State {
 	harmed, all := float64(c.Errors+c.Interrupted), float64(c.Number)
+	if c.Open > 0 && c.Sent+c.Received == 0 {
+		c.Excused = 0 // the sessions that work are not among these calls, whose own hang
+	}
 	errors := c.Errors - min(c.Errors, c.Excused)
 	switch {
 	case errors >= Few && float64(errors) > Tolerated*(all-float64(c.Excused)):

@@ -141,6 +141,28 @@ func TestSessionExcusesOnlyItsServicesConnections(t *testing.T) {
 	}
 }
 
+func TestCutLinkFailsItsEdgeButNotTheService(t *testing.T) {
+	store, cut := eastStore(), toDatabase(caller, "east", "web")
+	cut.Destination.Cluster = "west"
+	store.Add(begin, "east", toDatabase(caller, "east", "web"), traffic.Counts{Open: 1, Sent: 9})
+	store.Add(begin, "east", cut, traffic.Counts{Open: 3})
+	cut.Flags = "UF,URX"
+	store.Add(begin, "east", cut, traffic.Counts{Closed: 12})
+	seen := Look(store, begin.Add(time.Second), time.Minute, nil)
+	var all, toWest health.Calls
+	edges, _ := Choice{Name: "web"}.Of(Choice{Name: "web"}.Edges(seen, ByWorkload))
+	for e := range edges {
+		calls := e.Calls()
+		if calls.Errors > 0 {
+			toWest.Add(&calls)
+		}
+		all.Add(&calls)
+	}
+	if toWest.State() != health.Failing || all.State() != health.Degraded {
+		t.Errorf("the edge to west: %s; the service: %s; want failing and degraded", verdict(toWest), verdict(all))
+	}
+}
+
 func TestConnectionsThatTheApplicationRefusesAreErrors(t *testing.T) {
 	store, refused := eastStore(), toDatabase(server, "east", "web")
 	refused.Flags = "UF,URX"
