@@ -330,7 +330,7 @@
   signs:
   - {reason: true, check: "any route for an alias of a routed host"}
 - id: stricter-deny
-  effect: may-break
+  effect: depends
   text: >-
     A denied path also matches in another case or percent-encoding, or with repeated slashes, a trailing slash or
     `;parameters`. A denied host matches with a port or a trailing dot, and the header `x-a` also as `x_a`.

@@ -45,7 +45,7 @@ func TestMigrateFindsDifferencesInFiles(t *testing.T) {
 	}
 }
 
-func TestMigrateWarnsOfDeniedSpellings(t *testing.T) {
+func TestMigrateListsDeniedSpellings(t *testing.T) {
 	operation := func(action, field string) string {
 		return "action: " + action + ", rules: [{to: [{operation: {" + field + "}}]}]"
 	}

@@ -30,7 +30,7 @@ const moveShop = `
     from: [{source: {principals: [cluster.local/ns/alpha/sa/default, cluster.local/ns/zulu/sa/default]}}]}]}}
 ---
 {apiVersion: security.istio.io/v1, kind: AuthorizationPolicy, metadata: {name: by-prefix, namespace: shop}, spec: {action: DENY,
-  selector: {matchLabels: {app: web}}, rules: [{to: [{operation: {ports: ["8080"], notPaths: [/alpha, /zulu, /api]}}],
+  selector: {matchLabels: {app: web}}, rules: [{to: [{operation: {ports: ["8080"], paths: [/denied]}}],
     from: [{source: {principals: [cluster.local/ns/alpha/*, cluster.local/ns/zulu/*]}}]}]}}
 ---
 {apiVersion: networking.istio.io/v1, kind: DestinationRule, metadata: {name: pinned, namespace: shop}, spec: {host: web,
